@@ -1,5 +1,5 @@
 # Sets the target directory, the toolchain and the repository root for every script and Makefile recipe, which
-# source this file. It only sets variables: CARGO_TARGET_DIR, REDLATCH_ROOT and, if necessary, RUSTUP_TOOLCHAIN.
+# source this file. It only sets variables: CARGO_TARGET_DIR, REDLATCH_ROOT, CXX, PATH and RUSTUP_TOOLCHAIN.
 # It does not install or build anything, and does not change the working directory.
 
 REDLATCH_ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)"
@@ -7,6 +7,12 @@ REDLATCH_ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)"
 
 # The real and the simulated world share one directory, so RocksDB is compiled only once.
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/redlatch/target}"
+
+# Compile RocksDB in groups, unless the caller has chosen a compiler. CXX holds a name and no path, because cargo compiles
+# RocksDB again whenever CXX changes, and all clones share the target directory.
+if [ -z "${CXX:-}" ]; then
+    export CXX=grouping-c++ PATH="$PATH:$REDLATCH_ROOT/deploy/compiler"
+fi
 
 # Prints the compiler version that rust-toolchain.toml names.
 redlatch_pinned_rust() {
