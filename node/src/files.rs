@@ -49,8 +49,9 @@ impl NodeFiles {
         let (node_id, name) = node_identity(&signed.record().roster, &identity, config.number)?;
         let roster = &signed.record().roster;
         let has_other_keys = roster.node(node_id).is_some_and(|node| !keys.are_of(node));
-        check_peers(node_id, roster, &config.peers, is_new(&config.data))
-            .map_err(StartError::from)?;
+        // A node with other keys cannot start from the genesis. No missing address may hide that.
+        let is_first_start = is_new(&config.data) && !has_other_keys;
+        check_peers(node_id, roster, &config.peers, is_first_start).map_err(StartError::from)?;
         let parties = config.verifiers.values();
         let parties = parties.chain(Some(&config.sentinel).filter(|it| !it.is_empty()));
         for address in parties {
