@@ -239,7 +239,7 @@ const SUBMITS: [(&str, &str); 32] = [
     ("claim safety", "...x...."),
     ("finish safety", "...x...."),
     ("acknowledge outbox", "..x....."),
-    ("checkpoint", "........"),
+    ("checkpoint", "......x."),
     ("open challenge", "....x.x."),
     ("authorize human", "........"),
     ("authorize policy", "........"),
@@ -333,9 +333,10 @@ fn m1_i7_every_call_refuses_every_wrong_role() {
 fn may_submit(caller: &Caller, kind: u8) -> bool {
     let mut client = caller.authority("n1");
     let request = v1::SubmitRequest {
+        // The last byte follows the end of the command. So a command without fields is invalid too.
         command: match kind {
-            0..24 => vec![0x82, kind, 0x80],
-            _ => vec![0x82, 0x18, kind, 0x80],
+            0..24 => vec![0x82, kind, 0x80, 0],
+            _ => vec![0x82, 0x18, kind, 0x80, 0],
         },
         receipt_wait_ms: 0,
     };
