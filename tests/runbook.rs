@@ -55,14 +55,14 @@ const PLACES: [(&str, &[&str]); 9] = [
 /// Causes the fault of a page, and types its commands.
 type Situation = fn(&mut Organism, &mut Page);
 
-/// Pages for an organism that keeps working. The first one raises the RED that the second one ends.
+/// Pages for an organism that keeps working. The last two raise a RED and end it, which lowers the agent's grant.
 const COMMON: [(&str, Situation); 6] = [
-    ("README", begin),
-    ("mistaken-red", mistaken_red),
     ("expired-certificate", expired_certificate),
     ("wrong-clock", wrong_clock),
     ("full-disk", full_disk),
     ("lost-node", lost_node),
+    ("README", begin),
+    ("mistaken-red", mistaken_red),
 ];
 /// Pages for the other processes.
 const PARTIES: [(&str, Situation); 3] = [

@@ -500,6 +500,11 @@ impl Organism {
     /// Lets persons reset everything that is frozen, and waits until the organism works again.
     #[track_caller]
     pub fn reset_all_stops(&mut self, cause: &str) {
+        eventually("witnesses have signed the roster", STEP_TIMEOUT, || {
+            self.restart_ended();
+            let notes = self.tool(&["status"]).err;
+            (!notes.contains("unproven roster change")).then_some(())
+        });
         self.propose_and_approve(&["reset", "--cause", cause]);
         self.supervise_until_ready(&PROCESSES.map(|(name, ..)| name));
         eventually("the organism is green again", STEP_TIMEOUT, || {

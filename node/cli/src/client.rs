@@ -258,7 +258,7 @@ impl Client {
             rosters::follow(&self.dialer, &self.addresses, roster_chain, deadline).await?;
         for (node, why) in &followed.refused {
             note(&format!(
-                "ignored an invalid roster change from {node}: {why}"
+                "ignored an unproven roster change from {node}: {why}"
             ));
         }
         if followed.taken > 0 {

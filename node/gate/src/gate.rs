@@ -129,7 +129,7 @@ impl Gate {
         let update = rosters::follow(dialer, nodes, &mut rosters, ROSTER_TIMEOUT).await?;
         for (node, why) in &update.refused {
             host.notify(&format!(
-                "ignored an invalid roster change from {node}: {why}"
+                "ignored an unproven roster change from {node}: {why}"
             ));
         }
         if update.taken > 0 {
