@@ -89,7 +89,7 @@ planted! {
     Disk(DiskBug::AppendUnsynced) "append-unsynced": "a node acknowledges appends to its log and never syncs them",
         "all_nodes_lose_unsynced_pages_at_once" 1 => "committed_immutable";
     Disk(DiskBug::AppendAnsweredEarly) "append-answered-early": "a node acknowledges appends 300 ms before it syncs them",
-        "all_nodes_lose_unsynced_pages_at_once" 1 => "committed_immutable";
+        "all_nodes_lose_unsynced_pages_at_once" 2 => "committed_immutable";
     Disk(DiskBug::VoteUnsynced) "vote-unsynced": "a node answers with its vote and never syncs it",
         "voter_loses_power" 1 => "vote_monotone";
     Disk(DiskBug::LeavesDropped) "leaves-dropped": "one node drops some leaves of applied entries",
@@ -102,7 +102,7 @@ planted! {
     Node(Node::VoteGivenTwice) "vote-given-twice": "a node votes for a second candidate in the same term",
         "split_votes" 1 => "election_safety";
     Node(Node::ShortLogElected) "short-log-elected": "a node votes for a candidate that lacks committed entries",
-        "split_votes" 3 => "leader_completeness";
+        "split_votes" 4 => "leader_completeness";
     Node(Node::StartFromSnapshot) "start-from-snapshot": "a restarted node does not replay its log",
         "leader_killed" 1 => "applied_monotone";
     Node(Node::OutcomesForgotten) "outcomes-forgotten": "a restarted node does not rebuild the first answers to commands",
@@ -135,7 +135,7 @@ planted! {
     Gate(Gate::ActuatorUnasked) "actuator-unasked": "a gate does not ask the actuator",
         "gate_under_stops" 2 => "gates_obey_holds";
     Gate(Gate::PushThoughtGone) "push-thought-gone": "a gate treats a push as ended although it can still move its ref",
-        "gate_under_stops" 3 => "outcomes_are_true";
+        "gate_under_stops" 1 => "outcomes_are_true";
 
     Journal(Journal::SubjectUnfenced) "subject-unfenced": "a RED on a subject stops nothing",
         "calm" 2 => "nothing_positive_after_latch";
@@ -150,7 +150,7 @@ planted! {
     Journal(Journal::AnyReadingCounts) "any-reading-counts": "a tick accepts clock readings of an earlier tick",
         "hostile_coordinator" 1 => "ticks_are_read_anew";
     Journal(Journal::RepeatRefused) "repeat-refused": "the journal refuses a repeated command that it has carried out",
-        "deposed_leader_status" 7 => "refused_never_happens";
+        "deposed_leader_status" 17 => "refused_never_happens";
     Journal(Journal::RepeatRefused) "repeat-answered-anew": "a repeated command gets another answer",
         "hostile_coordinator" 1 => "answers_repeat";
     Journal(Journal::CallerFromTheBody) "caller-from-the-body": "the journal takes the caller's name from the command",
@@ -295,6 +295,10 @@ mod tests {
         Gate::LostClaimsForgotten,
     ];
 
+    /// Defects of an outbox that enters a new history. The tests of `redlatch-watch` plant and find them.
+    const FOUND_BY_OUTBOX_TESTS: [Sentinel; 2] =
+        [Sentinel::LostRedsIgnored, Sentinel::EarlierLeavesCount];
+
     /// Defects of a witness that enters a new history. In a whole process the trust policy refuses old heads too, so
     /// the tests of `redlatch-ballot` plant and find them.
     const FOUND_BY_WITNESS_TESTS: [Verifier; 2] =
@@ -331,6 +335,7 @@ mod tests {
         let verifiers = verifiers.filter(|bug| !FOUND_BY_WITNESS_TESTS.contains(bug));
         assert!(verifiers.copied().map(Plant::Verifier).all(planted));
         let sentinels = Sentinel::ALL.iter();
+        let sentinels = sentinels.filter(|bug| !FOUND_BY_OUTBOX_TESTS.contains(bug));
         assert!(sentinels.copied().map(Plant::Sentinel).all(planted));
         let actuators = Actuator::ALL.iter();
         let actuators = actuators.filter(|bug| !FOUND_BY_UNIT_TESTS.contains(bug));
