@@ -6,8 +6,8 @@
 //! A node signs heads in ascending order. After a restart it signs only once its tree contains the
 //! last signed head again. A positive marker is an event that permits something. While the node has
 //! a reason ([`CosignHold`]), it withholds heads with new positive markers, but never the heads of
-//! a stop. A node that sees two histories signs nothing more. Signing happens after apply, so no
-//! command waits for it.
+//! a stop. A node that sees two histories signs nothing more. No command waits for the
+//! signatures of other nodes.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

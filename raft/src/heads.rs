@@ -437,9 +437,9 @@ impl HeadCollector {
     }
 
     /// The heads of one peer that are worth a check of their signatures. Nodes exchange heads in
-    /// groups. If this node and one peer are a majority, the newest head that both have signed makes
-    /// the lower ones superfluous. A head that contradicts this node's tree is always checked,
-    /// because it may prove a second history.
+    /// groups. A head with a majority makes the lower ones superfluous. So does the newest head that
+    /// this node and the peer have signed, if the two are a majority. A head that contradicts this
+    /// node's tree is always checked, because it may prove a second history.
     #[must_use]
     pub fn useful_heads(
         &self,
@@ -454,12 +454,14 @@ impl HeadCollector {
         };
         let signed_here = heads.iter().filter(|head| is_signed_here(head));
         let newest = signed_here.map(|head| head.size).max();
-        if let Some(newest) = newest.filter(|_| self.keys.majority() <= 2) {
-            heads.retain(|head| {
-                let agrees = self.own_root(head.size, tree) == Some(head.root);
-                head.size >= newest || !agrees || self.is_needed(head.size)
-            });
-        }
+        let newest = newest.filter(|_| self.keys.majority() <= 2);
+        let cosigned = self.cosigned.as_ref().map(|head| head.size);
+        let lowest_useful = newest.max(cosigned).unwrap_or(0);
+        heads.retain(|head| {
+            head.size >= lowest_useful
+                || self.is_needed(head.size)
+                || self.own_root(head.size, tree) != Some(head.root)
+        });
         heads
     }
 

@@ -477,3 +477,22 @@ fn bounds_the_heads_without_a_majority() {
     let lowest: Vec<u64> = collector.heads.keys().take(2).copied().collect();
     assert_eq!(lowest, [1, 12], "a requested head is kept");
 }
+
+#[test]
+fn below_a_majority_checks_only_heads_that_are_needed_or_contradict_the_tree() {
+    let (mut collector, tree) = (collector(), InventedTree(9));
+    collector.keep_collecting(4);
+    for node in [1, 2] {
+        let recorded = collector.record(head(node, 7, root(7)), &tree);
+        recorded.expect("no fork");
+    }
+    assert!(collector.find_majorities(&tree).expect("no fork"));
+    let useful = [
+        head(3, 4, root(4)),
+        head(3, 5, root(6)),
+        head(3, 8, root(8)),
+    ];
+    let mut received = vec![head(3, 3, root(3)), head(3, 6, root(6))];
+    received.extend(useful.clone());
+    assert_eq!(collector.useful_heads(received, 1, &tree), useful);
+}
