@@ -13,6 +13,10 @@
 //! and applies a whole entry at once. REDs may also use one entry more than other commands, so a RED
 //! does not wait until one of the running entries ends.
 //!
+//! Each entry costs as much processor time as several commands. So while many clients send, the next
+//! entry waits a moment for a group: the commands of half of them. The other half prepares its
+//! commands while that entry is written. Up to three clients never wait.
+//!
 //! A proposed command belongs to the queue and not to the caller's future. So it continues if the
 //! client disconnects. Admission never refuses a RED, and a RED waits neither for a tick nor for
 //! client commands. Each batch names its term, and nodes skip it in any other term. This module
@@ -191,6 +195,13 @@ struct Inner {
     safety: VecDeque<WaitingCommand>,
     client: VecDeque<WaitingCommand>,
     client_bytes: usize,
+    /// Number of client commands in the running entry.
+    client_running: usize,
+    /// Most client commands that were recently waiting or running at once. At least as many
+    /// clients send.
+    busy_clients: usize,
+    /// Number of client commands that the next entry waits for.
+    group: usize,
 }
 
 /// Number of waiting commands.
@@ -264,8 +275,12 @@ impl Queues {
             claimed: Arc::clone(&claimed),
         };
         inner.queue(class).push_back(waiting);
+        // The proposer acts only on the first client command, and on the last one of a group.
+        let is_news = class != Class::Client || [1, inner.group].contains(&inner.client.len());
         drop(inner);
-        self.filled.notify_one();
+        if is_news {
+            self.filled.notify_one();
+        }
         Ok(Ticket { answer, claimed })
     }
 
@@ -292,19 +307,45 @@ impl Queues {
         let has_red = !red.is_empty();
         let tick = !has_red && tick_bytes > 0 && room.reserve(tick_bytes);
         let mut client = Vec::new();
-        if !has_red && clients == ClientCommands::Include && (tick || tick_bytes == 0) {
+        let is_due = tick || (tick_bytes == 0 && inner.client.len() >= inner.group);
+        if !has_red && clients == ClientCommands::Include && is_due {
             room.commands = room.commands.min(CLIENT_COMMANDS_MAX);
             let before = queued_bytes(&inner.client);
             client = take_fitting(&mut inner.client, &mut room);
             // This also subtracts the commands whose callers have given up.
             let after = queued_bytes(&inner.client);
             inner.client_bytes -= before - after;
+            inner.client_running = client.len();
+            inner.group = 0;
         }
         Segments {
             red,
             safety,
             tick,
             client,
+        }
+    }
+
+    /// Takes note that an entry has ended. Returns whether client commands now wait for their group.
+    /// If so, the proposer must call [`Queues::give_up_group`] after a timeout.
+    pub(crate) fn begin_group(&self) -> bool {
+        let mut inner = self.lock();
+        let ended = std::mem::take(&mut inner.client_running);
+        if ended == 0 {
+            return false;
+        }
+        let earlier = inner.busy_clients.saturating_sub(1);
+        let busy = earlier.max(ended + inner.client.len());
+        inner.busy_clients = busy.min(2 * CLIENT_COMMANDS_MAX);
+        inner.group = inner.busy_clients / 2;
+        inner.group > 1
+    }
+
+    /// Lets the commands of an incomplete group go. The next group is smaller.
+    pub(crate) fn give_up_group(&self) {
+        let mut inner = self.lock();
+        if std::mem::take(&mut inner.group) > inner.client.len() {
+            inner.busy_clients /= 2;
         }
     }
 

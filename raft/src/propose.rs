@@ -44,6 +44,9 @@ const READING_PAUSE: Duration = Duration::from_millis(100);
 /// notifications.
 const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Longest time after an entry in which client commands wait for their group.
+const GROUP_TIMEOUT: Duration = Duration::from_millis(8);
+
 /// The commands of one entry.
 struct PreparedBatch {
     commands: Vec<Proposal>,
@@ -97,6 +100,8 @@ pub(crate) struct Proposer<E> {
     ready_tick: Option<Vec<u8>>,
     /// A running step of the membership.
     change: Option<BoxFuture<'static, ()>>,
+    /// Resolves when client commands have waited long enough for their group.
+    group_timeout: Option<BoxFuture<'static, ()>>,
 }
 
 impl<E: Engine> Proposer<E> {
@@ -117,6 +122,7 @@ impl<E: Engine> Proposer<E> {
             tick_collection: None,
             ready_tick: None,
             change: None,
+            group_timeout: None,
         }
     }
 
@@ -137,8 +143,9 @@ impl<E: Engine> Proposer<E> {
             tokio::select! {
                 biased;
                 Some(written) = self.writes.next() => self.finish_write(written),
-                Some(tick) = wait_for_tick(&mut self.tick_collection) => self.receive_tick(tick),
-                () = wait_for_change(&mut self.change) => self.change = None,
+                tick = wait_for(&mut self.tick_collection) => self.receive_tick(tick),
+                () = wait_for(&mut self.change) => self.change = None,
+                () = wait_for(&mut self.group_timeout) => self.give_up_group(),
                 changed = metrics.changed() => if changed.is_err() { break },
                 () = queues.filled.notified() => {}
                 _ = applied_positions.changed(), if self.term.is_none() => {}
@@ -288,6 +295,11 @@ impl<E: Engine> Proposer<E> {
         ClientCommands::Wait
     }
 
+    fn give_up_group(&mut self) {
+        self.group_timeout = None;
+        self.queues.give_up_group();
+    }
+
     /// Takes the collected tick. `None` if no majority gave its clock reading.
     fn receive_tick(&mut self, tick: Option<Vec<u8>>) {
         self.tick_collection = None;
@@ -341,6 +353,9 @@ impl<E: Engine> Proposer<E> {
             has_tick,
             outcome,
         } = written;
+        if self.queues.begin_group() {
+            self.group_timeout = Some(world::sleep(GROUP_TIMEOUT).boxed());
+        }
         let error = match outcome {
             WriteOutcome::Applied(applied) => {
                 // The tick is the only command of its batch without a caller.
@@ -365,20 +380,10 @@ impl<E: Engine> Proposer<E> {
     }
 }
 
-/// Waits for the tick that is being collected. Never resolves if there is none.
-async fn wait_for_tick(
-    collection: &mut Option<BoxFuture<'static, Option<Vec<u8>>>>,
-) -> Option<Option<Vec<u8>>> {
-    match collection {
-        Some(collection) => Some(collection.await),
-        None => std::future::pending().await,
-    }
-}
-
-/// Waits for the end of the running step. Never resolves if there is none.
-async fn wait_for_change(change: &mut Option<BoxFuture<'static, ()>>) {
-    match change {
-        Some(change) => change.await,
+/// Waits for the end of running work. Never resolves if there is none.
+async fn wait_for<T>(running: &mut Option<BoxFuture<'static, T>>) -> T {
+    match running {
+        Some(running) => running.await,
         None => std::future::pending().await,
     }
 }

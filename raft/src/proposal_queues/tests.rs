@@ -232,3 +232,72 @@ fn abandoned_commands_take_no_room_in_a_batch() {
         vec![vec![2]]
     );
 }
+
+/// Queues after an entry with the commands of this many clients.
+fn after_entry_of(clients: usize) -> Queues {
+    let queues = Queues::new(ProposerLimits::default());
+    assert_eq!(next_entry_after(&queues, clients), clients);
+    queues
+}
+
+/// Adds client commands. Returns the number of commands in the next entry.
+fn next_entry_after(queues: &Queues, more: usize) -> usize {
+    for _ in 0..more {
+        admit(queues, Class::Client, 4);
+    }
+    commands(queues, ClientCommands::Include, None).len()
+}
+
+#[test]
+fn an_entry_waits_for_half_of_the_busy_clients() {
+    let queues = after_entry_of(20);
+    assert!(queues.begin_group());
+    assert_eq!(next_entry_after(&queues, 9), 0);
+    assert_eq!(next_entry_after(&queues, 1), 10);
+}
+
+#[test]
+fn three_clients_never_wait_for_a_group() {
+    let queues = after_entry_of(3);
+    assert!(!queues.begin_group());
+    assert_eq!(next_entry_after(&queues, 1), 1);
+}
+
+#[test]
+fn a_stop_never_waits_for_a_group_and_never_prolongs_the_wait() {
+    let queues = after_entry_of(20);
+    assert!(queues.begin_group());
+    for class in [Class::Red, Class::Safety] {
+        admit(&queues, class, 1);
+        assert_eq!(next_entry_after(&queues, 1), 1, "{class:?}");
+        assert!(!queues.begin_group(), "{class:?}");
+    }
+}
+
+#[test]
+fn the_last_client_soon_stops_waiting_for_the_others() {
+    let queues = after_entry_of(CLIENT_COMMANDS_MAX);
+    let mut timeouts = 0;
+    while queues.begin_group() {
+        assert_eq!(next_entry_after(&queues, 1), 0);
+        queues.give_up_group();
+        assert_eq!(next_entry_after(&queues, 0), 1);
+        timeouts += 1;
+    }
+    assert_eq!(timeouts, 5);
+}
+
+#[test]
+fn wakes_the_proposer_at_both_ends_of_a_group_and_for_each_red() {
+    let queues = after_entry_of(8);
+    assert!(queues.begin_group());
+    let is_woken = || queues.filled.notified().now_or_never().is_some();
+    assert!(is_woken(), "by the first entry");
+    let wakes = |class| {
+        admit(&queues, class, 1);
+        is_woken()
+    };
+    assert_eq!([Class::Client; 2].map(wakes), [true, false]);
+    assert!(wakes(Class::Red));
+    assert_eq!([Class::Client; 2].map(wakes), [false, true]);
+}
