@@ -386,6 +386,11 @@ fn expired_certificate(organism: &mut Organism, page: &mut Page) {
     let folder = folder_of(organism, "n2");
     bring_enrolment(organism, &folder);
     organism.stop("n2");
+    let log = end_of_log(organism, "n2", 5);
+    assert!(
+        !log.contains("ERROR"),
+        "a requested stop is no error: {log}"
+    );
     let authority = Authority::of(&organism.organism_folder());
     let id = organism.genesis().organism_id();
     authority.renew(id, Role::Node, &folder, LONG_AGO_MS);

@@ -722,21 +722,24 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft) {
     let mut metrics = raft.metrics();
     let stopped = async {
         loop {
-            if let Err(fatal) = &metrics.borrow_and_update().running_state {
-                return fatal.to_string();
+            match &metrics.borrow_and_update().running_state {
+                Ok(()) => {}
+                // This process has asked openraft to stop.
+                Err(openraft::error::Fatal::Stopped) => return None,
+                Err(fatal) => return Some(fatal.to_string()),
             }
             if metrics.changed().await.is_err() {
-                return String::from("its main task has ended");
+                return Some(String::from("its main task has ended"));
             }
         }
     };
     tokio::select! {
         biased;
-        reason = stopped => {
+        reason = stopped => if let Some(reason) = reason {
             // A fault of the store also stops openraft. Then the fault is the cause to report.
             let fault = shared.log_store.engine().failed().now_or_never();
             shared.alarm.raise(fault.map_or(FatalCause::Consensus(reason), FatalCause::Storage));
-        }
+        },
         _ = shared.alarm.raised() => {
             let _ = raft.shutdown().await;
         }
