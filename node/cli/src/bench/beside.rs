@@ -21,7 +21,7 @@ use redlatch_link::waiting::waiting_for;
 use redlatch_link::world::{self, Monotonic};
 
 use super::etcd::{self, Etcd};
-use super::load::{self, Load, Operation};
+use super::load::{self, Load, Measured, Operation};
 use super::organism::Organism;
 use super::{append, decide, recovery, red};
 use crate::answer::{ComparedRow, ComparedRun, Comparison};
@@ -36,6 +36,8 @@ const PARTIES: [&str; 6] = ["v1", "v2", "v3", "v4", "sentinel", "actuator"];
 /// REDs per second. Two runs raise fewer REDs than an organism allows. Each run measures about 56, which are too few for
 /// a p99, so the longest one counts.
 const REDS_PER_SECOND: f64 = 7.0;
+/// Seconds that the clients for REDs get to connect to a saturated journal.
+const RED_START_S: u32 = 3;
 /// How often the leader is killed.
 const KILLS: u32 = 5;
 /// How long the verifiers may take to cosign what the journal has done in earlier runs.
@@ -214,12 +216,15 @@ async fn red_under_load(own: &Common) -> Result<ComparedRow, Failure> {
         rate: Some(REDS_PER_SECOND),
         ..closed_loop(8)
     };
-    let idle = load::run(&load, red::clients(own, load.clients).await?, "red").await?;
-    let appending = closed_loop(CLIENTS[2]);
+    let idle = raise_reds(&load, own).await?;
+    // The appends must last until the last RED, whose clients connect meanwhile.
+    let appending = Load {
+        seconds: load.seconds + RED_START_S,
+        ..closed_loop(CLIENTS[2])
+    };
     let appends = append::clients(own, appending.clients).await?;
-    let reds = red::clients(own, load.clients).await?;
     let (saturated, appended) = tokio::join!(
-        load::run(&load, reds, "red"),
+        raise_reds(&load, own),
         load::run(&appending, appends, "append")
     );
     appended?;
@@ -245,6 +250,31 @@ async fn red_under_load(own: &Common) -> Result<ComparedRow, Failure> {
         met: row.met.map(|met| met && is_complete),
         ..row
     })
+}
+
+/// Raises REDs from a thread of its own. Otherwise the time in which they wait behind this command's other clients would
+/// count as redlatch's.
+async fn raise_reds(load: &Load, own: &Common) -> Result<Measured, Failure> {
+    let (load, own) = (load.clone(), own.clone());
+    // Dropping this future ends the thread's work, so that Ctrl-C does not wait for it.
+    let (_awaited, dropped) = tokio::sync::oneshot::channel::<()>();
+    world::blocking(move || {
+        let failed = |why| Failure::new(ExitCode::Error, format!("cannot measure REDs: {why}"));
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let runtime = runtime.map_err(|error| failed(error.to_string()))?;
+        let raised =
+            async { load::run(&load, red::clients(&own, load.clients).await?, "red").await };
+        runtime.block_on(async {
+            tokio::select! {
+                biased;
+                _ = dropped => Err(failed("interrupted".to_owned())),
+                measured = raised => measured,
+            }
+        })
+    })
+    .await
 }
 
 /// The longest time without a commit after the leader was killed.
