@@ -348,7 +348,10 @@ pub(crate) fn put(
     for (position, leaf) in (first..).zip(leaves) {
         batch.put(Family::Leaves, leaf_key(position), leaf);
     }
-    for (node, digest) in nodes {
+    // The store finds the place of a key at once if it follows the previous key.
+    let mut nodes = nodes.to_vec();
+    nodes.sort_by_key(|(node, _)| node.level);
+    for (node, digest) in &nodes {
         batch.put(Family::Nodes, node_key(node), digest.0);
     }
     for (key, position) in index {
