@@ -127,7 +127,7 @@ async fn ignores_roster_changes_with_invalid_proofs() {
     for (what, chain) in chains {
         set_links(&bench, &chain);
         let text = update_policy(&bench, "policy.txt").ok();
-        assert!(text.contains("invalid roster change"), "{what}: {text}");
+        assert!(text.contains("unproven roster change"), "{what}: {text}");
         let now = read(&bench, "policy.txt");
         assert_eq!(now, format!("# roster 1\n{policy}"), "{what}");
     }
