@@ -102,6 +102,10 @@ fn export_records(organism: &Organism) {
     assert!(text.starts_with("# m1: a file on the branch\n"), "{text}");
     let line: serde_json::Value = serde_json::from_str(&lines).expect("one line");
     assert_eq!(line, mission(organism, "agent", &["show", "m1"]));
+    let events = line["events"].as_array().expect("a list").iter();
+    let proofs = events.filter(|it| it["change"] == "proven");
+    let authors: Vec<_> = proofs.map(|it| it["by"].clone()).collect();
+    assert_eq!(authors, ["runner", "approver"]);
     assert_eq!(export()["missions"], serde_json::json!([]));
     assert_eq!((read("m1.md"), read("missions.jsonl")), (text, lines));
 }

@@ -127,7 +127,7 @@ impl Organism {
     fn claim_proof(&self, work: Work<'_>, rng: &mut Rng) -> MissionAct {
         let claim = ClaimV1 {
             value: content(),
-            note: Text::lossy("simulated"),
+            note: LongText::lossy("simulated"),
             used: vec![name(REPOSITORY)],
         };
         self.act(work, MissionActV1::Claim(claim), rng)
@@ -291,7 +291,7 @@ fn name(text: &str) -> Name {
 fn brief(mission: MissionNumber) -> BriefV1 {
     let reference = reference(mission);
     BriefV1 {
-        goal: Text::lossy("simulated"),
+        goal: LongText::lossy("simulated"),
         steps: vec![
             contract(StepPhase::Readiness, ProofMethod::Readback, "tool"),
             contract(StepPhase::Work, ProofMethod::Landing, reference.as_str()),

@@ -325,6 +325,9 @@ async fn push_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Re
     Ok(())
 }
 
+const NO_GRANT_HINT: &str = "no grant reaches this landing, and a reset lowers grants to tier A0: see redlatch governance, \
+     and let people raise it with redlatch propose grant promote";
+
 async fn freeze(
     client: &Client,
     signer: &Signer,
@@ -353,7 +356,13 @@ async fn freeze(
             signer.freeze(stamp, request, &proposal)
         })
         .await?;
-    accepted_intent(submitted)
+    let lacks_grant = proposal.applicable_grant_id.is_none();
+    accepted_intent(submitted).map_err(|failure| {
+        match lacks_grant && failure == refused(Refusal::Unauthorized) {
+            true => failure.hint(NO_GRANT_HINT),
+            false => failure,
+        }
+    })
 }
 
 fn accepted_intent(submitted: Submitted) -> Result<IntentDigest, Failure> {

@@ -84,7 +84,7 @@ pub(super) fn short_brief() -> BriefV1 {
 }
 
 pub(super) fn complete() -> MissionActV1 {
-    MissionActV1::Complete(vec![Text::lossy("the notes are in the wiki")])
+    MissionActV1::Complete(vec![LongText::lossy("the notes are in the wiki")])
 }
 
 /// Why an act of the mission's first agent is refused.

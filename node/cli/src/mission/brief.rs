@@ -14,8 +14,8 @@ use clap::Args;
 use redlatch_link::config::{self, ConfigError, Sources};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_types::records::{
-    ActorKind, BriefV1, ClientIdentityV1, ContractV1, MissingField, ProofMethod, ReadinessV1,
-    StepPhase, Text,
+    ActorKind, BoundedText, BriefV1, ClientIdentityV1, ContractV1, LongText, MissingField,
+    ProofMethod, ReadinessV1, StepPhase, Text,
 };
 use redlatch_types::{Name, SubjectId};
 use serde::Deserialize;
@@ -235,13 +235,13 @@ fn key(method: ProofMethod) -> &'static str {
 }
 
 /// The default acceptance: a person judges whether the goal is reached.
-fn acceptance(goal: &Text, steps: &[ContractV1]) -> Option<ContractV1> {
+fn acceptance(goal: &LongText, steps: &[ContractV1]) -> Option<ContractV1> {
     let has_one = steps.iter().any(|it| it.phase == StepPhase::Acceptance);
     let work = steps.iter().find(|it| it.phase == StepPhase::Work);
     let place = work.filter(|_| !has_one)?.place.clone();
     Some(ContractV1 {
         phase: StepPhase::Acceptance,
-        claim: goal.clone(),
+        claim: Text::new(goal.as_str()).unwrap_or_else(|_| Text::lossy("the goal is reached")),
         method: ProofMethod::Judgement,
         place,
         target: Text::lossy("the result of all steps"),
@@ -261,7 +261,10 @@ impl ContractOptions {
         caller: &Caller<'_>,
     ) -> Result<ContractV1, Failure> {
         let (method, target) = self.method()?;
-        let target = text(key(method), target)?;
+        let target = one_line(key(method), target)?;
+        if method == ProofMethod::Readback {
+            super::target::check_form(target.as_str())?;
+        }
         if method == ProofMethod::Landing && !target.as_str().starts_with("refs/") {
             // No landing could ever prove it.
             return Err(usage(
@@ -269,7 +272,7 @@ impl ContractOptions {
             ));
         }
         let expected = match (&self.expected, method.fixed_result()) {
-            (Some(given), _) => text("expected", given)?,
+            (Some(given), _) => one_line("expected", given)?,
             (None, fixed) => Text::lossy(fixed.unwrap_or_default()),
         };
         let claim = match (&self.claim, method) {
@@ -354,9 +357,21 @@ fn ascending<T: Ord>(mut list: Vec<T>) -> Vec<T> {
 }
 
 /// A text of a file. Line breaks become blanks, because records have none.
-pub(super) fn text(field: &str, value: &str) -> Result<Text, Failure> {
+pub(super) fn text<const MAX: usize>(
+    field: &str,
+    value: &str,
+) -> Result<BoundedText<MAX>, Failure> {
     let one_line = value.trim().replace("\r\n", " ").replace('\n', " ");
-    Text::new(&one_line).map_err(|error| usage(&format!("{field}: {error}")))
+    BoundedText::new(&one_line).map_err(|error| usage(&format!("{field}: {error}")))
+}
+
+/// A text that a runner executes or compares. Joined lines would have another meaning.
+fn one_line(field: &str, value: &str) -> Result<Text, Failure> {
+    if value.trim().contains('\n') {
+        let failure = usage(&format!("{field} must be one line"));
+        return Err(failure.hint("join commands with &&, or make several steps"));
+    }
+    text(field, value)
 }
 
 fn texts(field: &str, values: &[String]) -> Result<Vec<Text>, Failure> {
@@ -442,6 +457,22 @@ mod tests {
         assert_eq!(brief.steps[0].verifiers[0].as_str(), "runner");
         let windows = format!("\u{feff}{}", SHORT.replace('\n', "\r\n"));
         assert_eq!(brief_of(&windows).expect("complete"), brief);
+    }
+
+    #[test]
+    fn never_joins_the_lines_of_a_command() {
+        let with = |command| brief_of(&SHORT.replace("'make test'", command));
+        let failure = with("'''\necho testing\nfalse\n'''").expect_err("two lines");
+        assert_eq!(failure.text, "step 1: command must be one line");
+        assert_eq!(with("'''\nmake test\n'''"), brief_of(SHORT));
+    }
+
+    #[test]
+    fn keeps_a_long_goal_whole() {
+        let goal = "a".repeat(60_000);
+        let brief = brief_of(&SHORT.replace("a parser", &goal)).expect("complete");
+        assert_eq!(brief.goal.as_str(), goal);
+        assert_eq!(brief.steps[1].claim.as_str(), "the goal is reached");
     }
 
     #[test]

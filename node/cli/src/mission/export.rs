@@ -82,7 +82,15 @@ async fn fetch_record(client: &Client, end_number: u64) -> Result<MissionReport,
         .first()
         .ok_or_else(|| refused(Refusal::UnknownMission))?;
     let brief = brief_in(first)?;
-    Ok(report(first.mission, &brief, &events, None, end_number))
+    let rules = client.in_force().await?;
+    Ok(report(
+        first.mission,
+        &brief,
+        &events,
+        None,
+        end_number,
+        &rules,
+    ))
 }
 
 /// Tells the journal that this many missions have a record, unless it knows that. Returns the number that it knows.

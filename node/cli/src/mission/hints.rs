@@ -82,6 +82,10 @@ fn of_act(
         (Refusal::Unauthorized, MissionActV1::Assign(agent)) if state.agent == *caller => {
             format!("{agent} is not enrolled")
         }
+        (Refusal::Unauthorized, MissionActV1::Assign(agent)) => format!(
+            "{agent} must be enrolled, and only {}, a founder or an operator can assign {id}",
+            state.agent
+        ),
         (Refusal::Unauthorized, MissionActV1::Claim(claim)) if state.agent == *caller => {
             let places = &state.scope.places;
             let foreign = claim.used.iter().filter(|it| !places.contains(it));
@@ -100,6 +104,9 @@ fn of_act(
         (Refusal::Incomplete, MissionActV1::Branch(branch)) => of_branch(branch)?.to_owned(),
         (Refusal::LimitExceeded, MissionActV1::Branch(_)) => {
             format!("end or park an open branch first: redlatch mission show {id} lists them")
+        }
+        (Refusal::MissionBlocked, _) if state.path.iter().any(|it| it.branch.is_some()) => {
+            position(summary, state)
         }
         (Refusal::MissionBlocked, _) => {
             let branch = state.branches.keys().next()?;
@@ -183,7 +190,7 @@ fn join<'a, T: ToString + 'a>(names: impl IntoIterator<Item = &'a T>) -> String 
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::{ClaimV1, MissionAnswerV1, Text};
+    use redlatch_types::records::{ClaimV1, LongText, MissionAnswerV1, Text};
     use redlatch_types::{Digest, Name};
 
     use super::super::question::tests::mission;
@@ -222,7 +229,7 @@ mod tests {
         let used: Vec<Name> = vec!["example.org".parse().expect("a name")];
         let claim = ClaimV1 {
             value: Digest::ZERO,
-            note: Text::default(),
+            note: LongText::default(),
             used,
         };
         let spend = |amount| MissionActV1::Spend(amount, Text::default());

@@ -249,7 +249,7 @@ fn unknown_places<'a>(brief: &'a BriefV1, rules: &InForce) -> Vec<&'a Name> {
 #[cfg(test)]
 mod tests {
     use redlatch_link::exit::ExitCode;
-    use redlatch_types::records::{ProofMethod, Text};
+    use redlatch_types::records::{LongText, ProofMethod, Text};
 
     use super::*;
     use crate::in_force::tests::of_new_organism;
@@ -261,7 +261,7 @@ mod tests {
     /// A brief that fits a new development organism.
     fn brief() -> BriefV1 {
         BriefV1 {
-            goal: Text::lossy("a parser"),
+            goal: LongText::lossy("a parser"),
             steps: vec![ContractV1 {
                 phase: StepPhase::Work,
                 claim: Text::lossy("it is released"),

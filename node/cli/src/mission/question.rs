@@ -8,7 +8,7 @@
 use redlatch_link::exit::Failure;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ContractV1, MissionAnswerV1, MissionDecision, ProofMethod, StepPhase, Text,
+    ContractV1, LongText, MissionAnswerV1, MissionDecision, ProofMethod, StepPhase, Text,
 };
 use redlatch_types::{Digest, Refusal};
 
@@ -105,7 +105,8 @@ impl Reading {
             }
         }
         // The answer covers the note only if its digest is the claimed value.
-        let is_signed = |note: &Text, value: Digest| Digest::of(note.as_str().as_bytes()) == value;
+        let is_signed =
+            |note: &LongText, value: Digest| Digest::of(note.as_str().as_bytes()) == value;
         let claim = mission.claim();
         if let Some(claim) = claim.filter(|it| is_signed(&it.note, it.value)) {
             self.push_text("agent's note", claim.note.to_string());
@@ -258,7 +259,7 @@ pub(super) mod tests {
 
     fn brief() -> BriefV1 {
         BriefV1 {
-            goal: Text::lossy("a parser"),
+            goal: LongText::lossy("a parser"),
             steps: vec![ContractV1 {
                 phase: StepPhase::Acceptance,
                 claim: Text::lossy("the goal is reached"),

@@ -8,7 +8,7 @@ use redlatch_node::view::shorten;
 use redlatch_proto::v1;
 use redlatch_types::records::{
     ActionClass, BriefV1, ClientIdentityV1, ContractV1, MissionActV1, MissionBasis, MissionChange,
-    MissionEventV1, OpenBranchV1, ProofMethod, StepPhase,
+    MissionEventV1, OpenBranchV1, ProofMethod, RunnerEvidence, StepPhase,
 };
 use redlatch_types::{Digest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -145,7 +145,7 @@ pub(crate) fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<NextSte
         command: command(next, facts, contract.as_ref()),
         claimed: contract.as_ref().and_then(|it| claimed(facts, it)),
         declined: last_no(&facts.events),
-        contract: contract.map(|it| current(facts, &it)),
+        contract: current(facts, contract.as_ref()),
     })
 }
 
@@ -258,7 +258,7 @@ fn runner_options(contract: &ContractV1) -> &'static str {
     }
 }
 
-fn current(facts: &MissionFacts, contract: &ContractV1) -> MissionContract {
+fn current(facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<MissionContract> {
     let position = facts.state.path.last();
     let is_proven = position.is_some_and(|it| it.proof.is_some());
     let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
@@ -269,10 +269,10 @@ fn current(facts: &MissionFacts, contract: &ContractV1) -> MissionContract {
                 (false, true) => BranchState::Blocking,
                 (false, false) => BranchState::Open,
             };
-            shown_branch(branch, state, Some(contract))
+            Some(shown_branch(branch, state, contract))
         }
-        (None, Some(step)) => shown_step(step, contract, is_proven),
-        (None, None) => shown(contract, is_proven),
+        (None, Some(step)) => Some(shown_step(step, contract?, is_proven)),
+        (None, None) => Some(shown(contract?, is_proven)),
     }
 }
 
@@ -395,7 +395,8 @@ pub(super) async fn show(client: &Client, number: MissionNumber, common: &Common
         return Err(refused(Refusal::UnknownMission));
     }
     let brief = fetch_brief(client, number).await?;
-    let answer = report(number, &brief, &events, live.as_ref(), recorded);
+    let rules = client.in_force().await?;
+    let answer = report(number, &brief, &events, live.as_ref(), recorded, &rules);
     output::print(common.output, &answer, report_text)?;
     Ok(0)
 }
@@ -407,6 +408,7 @@ pub(super) fn report(
     events: &[MissionEventV1],
     live: Option<&(v1::LiveMission, Mission)>,
     recorded: u64,
+    rules: &InForce,
 ) -> MissionReport {
     let closed = events.iter().find_map(|it| match &it.change {
         MissionChange::Closed(packet) => Some(&**packet),
@@ -460,7 +462,7 @@ pub(super) fn report(
             .map(|(index, it)| shown_step(index, it, is_proven(index)))
             .collect(),
         branches: branches.collect(),
-        events: events.iter().map(event).collect(),
+        events: events.iter().map(|it| event(it, rules)).collect(),
     }
 }
 
@@ -473,19 +475,35 @@ fn path(state: &Mission) -> Vec<String> {
     step.into_iter().chain(branches).collect()
 }
 
-fn event(event: &MissionEventV1) -> MissionEvent {
-    let by = match (&event.basis, &event.change) {
+/// The subject that caused an event, or its key if the subject has another one now.
+fn author(event: &MissionEventV1, rules: &InForce) -> String {
+    match (&event.basis, &event.change) {
         (MissionBasis::Journal, _) => "journal".to_owned(),
         (MissionBasis::Command(origin), _) => origin.subject_id.to_string(),
-        (
-            MissionBasis::Answer(_),
-            MissionChange::Confirmed(person, _) | MissionChange::Declined(person),
-        ) => person.to_string(),
-        (MissionBasis::Answer(_), _) => "a person".to_owned(),
-        (MissionBasis::Reading(_), _) => "a runner".to_owned(),
-    };
-    let note = match &event.basis {
-        MissionBasis::Answer(answer) => answer.reason.to_string(),
+        (_, MissionChange::Confirmed(person, _) | MissionChange::Declined(person)) => {
+            person.to_string()
+        }
+        (MissionBasis::Answer(answer), _) => {
+            let id = answer.assertion.key_id;
+            let key = rules.human_keys.iter().find(|it| it.id() == id);
+            key.map_or_else(|| format!("key {id}"), |it| it.subject_id.to_string())
+        }
+        (MissionBasis::Reading(reading), _) => {
+            let (RunnerEvidence::Receipt(signed) | RunnerEvidence::Readback(signed)) =
+                &reading.evidence;
+            let key = signed.key;
+            let runner = rules.subjects.iter().find(|it| it.public_key == key);
+            runner.map_or_else(|| format!("key {key}"), |it| it.subject_id.to_string())
+        }
+    }
+}
+
+fn event(event: &MissionEventV1, rules: &InForce) -> MissionEvent {
+    let note = match (&event.basis, &event.change) {
+        (MissionBasis::Answer(answer), _) => answer.reason.to_string(),
+        (_, MissionChange::Landed(intent) | MissionChange::ProofVoided(intent)) => {
+            format!("intent {intent}")
+        }
         _ => act(event).map_or_else(String::new, |act| note(&act)),
     };
     let note = match branch_of(&event.change) {
@@ -496,7 +514,7 @@ fn event(event: &MissionEventV1) -> MissionEvent {
     MissionEvent {
         head: Decimal(event.head),
         change: event.change.word().to_owned(),
-        by,
+        by: author(event, rules),
         note,
     }
 }
@@ -516,7 +534,10 @@ fn branch_of(change: &MissionChange) -> Option<u64> {
 /// What an agent wrote about an act.
 fn note(act: &MissionActV1) -> String {
     match act {
-        MissionActV1::New(brief) => brief.goal.to_string(),
+        MissionActV1::New(brief) => match brief.supersedes_optional {
+            Some(older) => format!("supersedes {}: {}", older.id(), brief.goal),
+            None => brief.goal.to_string(),
+        },
         // Without a note and without content, there is nothing to name.
         MissionActV1::Claim(claim)
             if claim.note.as_str().is_empty() && claim.value != Digest::of(b"") =>
@@ -598,7 +619,7 @@ pub(super) fn event_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<St
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::Text;
+    use redlatch_types::records::{BranchKind, Text};
 
     use super::super::question::tests::mission;
     use super::*;
@@ -650,6 +671,23 @@ mod tests {
         }
         assert_eq!(path(&state), ["step 1", "branch 2", "branch 5"]);
         assert!(path(&mission(false).state).is_empty());
+    }
+
+    #[test]
+    fn names_the_branch_that_an_undone_landing_has_opened() {
+        let mut facts = mission(true);
+        let branch = OpenBranchV1 {
+            number: 2,
+            kind: BranchKind::Undone,
+            is_blocking: true,
+            cause: "undone".parse().expect("a name"),
+            contract: facts.brief.steps[0].frozen(),
+            amount: 0,
+        };
+        facts.state.branches.insert(2, branch);
+        facts.state.path[0].branch = Some(2);
+        let shown = current(&facts, None).expect("a position");
+        assert_eq!(position(&shown), "branch 2");
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use std::fs::Metadata;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use http::StatusCode;
@@ -50,6 +50,7 @@ pub(super) async fn read(
     sources: &Sources<'_>,
 ) -> Result<Option<Vec<u8>>, Failure> {
     let target = contract.target.as_str();
+    check_form(target)?;
     if let Some(host) = url_host(target) {
         if host != contract.place.as_str() {
             let text = format!(
@@ -69,6 +70,20 @@ pub(super) async fn read(
         Failure::new(ExitCode::Refused, text).hint(FOLDER_HINT)
     })?;
     read_file(target, folder)
+}
+
+/// Refuses a target that people would understand in another way than a runner. The runner would look for a file of exactly
+/// this name, and report that it is absent.
+///
+/// # Errors
+/// [`Failure`] for other URLs than those of the web, and for what a shell would expand.
+pub(super) fn check_form(target: &str) -> Result<(), Failure> {
+    let is_expanded = target.starts_with('~') || target.contains(['$', '*', '?']);
+    if url_host(target).is_none() && (is_expanded || target.contains(":/")) {
+        let failure = usage(&format!("a runner cannot read {target}"));
+        return Err(failure.hint("name an http or https URL, a ref, or the plain path of one file"));
+    }
+    Ok(())
 }
 
 /// Refuses a host that neither the runner's configuration nor its options list.
@@ -143,12 +158,18 @@ fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
             folder.display()
         )));
     };
-    let found = real(&root.join(target))?;
-    if found.as_ref().is_some_and(|it| !it.starts_with(&root)) {
+    let path = root.join(target);
+    // A missing file is absent only if its place is below the folder. A broken link has no place.
+    let existing = path.ancestors().find(|it| it.symlink_metadata().is_ok());
+    let place = existing.map(real).transpose()?.flatten();
+    let goes_up = Path::new(target)
+        .components()
+        .any(|it| it == Component::ParentDir);
+    if goes_up || !place.as_ref().is_some_and(|it| it.starts_with(&root)) {
         let text = format!("{target} is not below {}", folder.display());
         return Err(Failure::new(ExitCode::Refused, text).hint(FOLDER_HINT));
     }
-    Ok(found)
+    Ok(place.filter(|_| existing == Some(&path)))
 }
 
 /// What the runner reports: the expected text if one line of the content is exactly that, or else the first line.
@@ -160,7 +181,10 @@ pub(super) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
         return Text::lossy(PRESENT);
     }
     let content = String::from_utf8_lossy(content);
-    let mut lines = content.lines().map(str::trim);
+    let mut lines = content
+        .trim_start_matches('\u{feff}')
+        .lines()
+        .map(str::trim);
     if lines.clone().any(|line| line == expected.as_str()) {
         return expected.clone();
     }
@@ -282,10 +306,25 @@ mod tests {
         };
         assert_eq!(found(Some("a\r\nversion 2\n"), "version 2"), "version 2");
         assert_eq!(found(Some("\nversion 1\n"), "version 2"), "version 1");
+        assert_eq!(found(Some("\u{feff}2.0\r\n"), "2.0"), "2.0");
         assert_eq!(found(Some(""), "version 2"), "");
         assert_eq!(found(None, "version 2"), "absent");
         assert_eq!(found(None, "absent"), "absent");
         assert_eq!(found(Some("absent"), "absent"), "present");
+    }
+
+    #[tokio::test]
+    async fn never_takes_a_pattern_or_another_url_for_an_absent_file() {
+        for target in [
+            "file:///srv/token",
+            "~/token",
+            "$HOME/token",
+            "*.lock",
+            "refs/heads/*",
+        ] {
+            let failure = read_from(&[], target, "demo").await.expect_err(target);
+            assert_eq!(failure.text, format!("a runner cannot read {target}"));
+        }
     }
 
     #[test]
@@ -299,7 +338,15 @@ mod tests {
         assert_eq!(read_file("notes", &folder), Ok(Some(b"solved\n".to_vec())));
         assert_eq!(read_file("token", &folder), Ok(None));
         let absolute = outside.path().join("secret").display().to_string();
-        for target in ["../secret", "link", ".", absolute.as_str()] {
+        let missing = format!("{absolute}s");
+        for target in [
+            "../secret",
+            "none/../notes",
+            "link",
+            ".",
+            &absolute,
+            &missing,
+        ] {
             let failure = read_file(target, &folder).expect_err(target);
             assert_eq!(failure.code, ExitCode::Refused, "{failure}");
         }

@@ -254,41 +254,46 @@ pub const CANONICALIZATION_VERSION: u64 = 1;
 /// Most bytes of a [`Text`].
 pub const TEXT_LEN_MAX: usize = 1_024;
 
-/// Text for people, or a name that another system chose, such as a git ref. It has at most 1,024
-/// bytes of UTF-8. Control characters are not allowed, because they could change what a terminal
-/// displays.
+/// Text for people, or a name that another system chose, such as a git ref.
+pub type Text = BoundedText<TEXT_LEN_MAX>;
+
+/// Text of a mission that may fill a whole command. It stays in its leaf, and is no part of the state.
+pub type LongText = BoundedText<{ crate::limits::MISSION_BYTES_MAX }>;
+
+/// At most `MAX` bytes of UTF-8. Control characters are not allowed, because they could change what a
+/// terminal displays.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Text(String);
+pub struct BoundedText<const MAX: usize>(String);
 
 /// The text is too long or has control characters.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("text must be at most {TEXT_LEN_MAX} bytes without control characters")]
-pub struct NotText;
+#[error("text must be at most {0} bytes without control characters")]
+pub struct NotText(usize);
 
-impl Text {
+impl<const MAX: usize> BoundedText<MAX> {
     /// Checks `text` and wraps it.
     ///
     /// # Errors
     /// [`NotText`] if the text is too long or has a control character.
-    pub fn new(text: &str) -> Result<Text, NotText> {
-        if text.len() <= TEXT_LEN_MAX && !text.chars().any(char::is_control) {
-            Ok(Text(text.to_owned()))
+    pub fn new(text: &str) -> Result<Self, NotText> {
+        if text.len() <= MAX && !text.chars().any(char::is_control) {
+            Ok(Self(text.to_owned()))
         } else {
-            Err(NotText)
+            Err(NotText(MAX))
         }
     }
 
     /// Wraps as much of `text` as is allowed. Control characters become spaces, and the end is cut
     /// off if the text is too long.
-    pub fn lossy(text: &str) -> Text {
+    pub fn lossy(text: &str) -> Self {
         let mut kept = String::new();
         for c in text.chars().map(|c| if c.is_control() { ' ' } else { c }) {
-            if kept.len() + c.len_utf8() > TEXT_LEN_MAX {
+            if kept.len() + c.len_utf8() > MAX {
                 break;
             }
             kept.push(c);
         }
-        Text(kept)
+        Self(kept)
     }
 
     /// The text.
@@ -297,13 +302,13 @@ impl Text {
     }
 }
 
-impl fmt::Display for Text {
+impl<const MAX: usize> fmt::Display for BoundedText<MAX> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl<C> Encode<C> for Text {
+impl<C, const MAX: usize> Encode<C> for BoundedText<MAX> {
     fn encode<W: encode::Write>(
         &self,
         e: &mut Encoder<W>,
@@ -313,9 +318,9 @@ impl<C> Encode<C> for Text {
     }
 }
 
-impl<'b, C> Decode<'b, C> for Text {
+impl<'b, C, const MAX: usize> Decode<'b, C> for BoundedText<MAX> {
     fn decode(d: &mut Decoder<'b>, _: &mut C) -> Result<Self, decode::Error> {
         let at = d.position();
-        Text::new(d.str()?).map_err(|_| decode::Error::message("not a text").at(at))
+        Self::new(d.str()?).map_err(|_| decode::Error::message("not a text").at(at))
     }
 }

@@ -15,7 +15,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::action::{GitRef, ResourceRef};
-use super::base::{Text, words};
+use super::base::{LongText, Text, words};
 use super::human::HumanApprovalV1;
 use super::mission_event::FrozenContractV1;
 use crate::bytes::{Bytes, Digest};
@@ -197,7 +197,7 @@ pub enum MissingField {
     Goal,
     /// `steps`.
     #[error(
-        "steps must be 1 to {MISSION_STEPS_MAX}, in the order readiness, work, acceptance, reset"
+        "steps must be 1 to {MISSION_STEPS_MAX}, at least one of them work, in the order readiness, work, acceptance, reset"
     )]
     Steps,
     /// The step of the phase *acceptance*.
@@ -250,7 +250,7 @@ pub enum MissingField {
 pub struct BriefV1 {
     /// What the mission is for.
     #[n(0)]
-    pub goal: Text,
+    pub goal: LongText,
     /// The steps, in their order: readiness, work, acceptance, reset.
     #[n(1)]
     pub steps: Vec<ContractV1>,
@@ -360,7 +360,7 @@ pub struct ClaimV1 {
     pub value: Digest,
     /// Explanation, for people.
     #[n(1)]
-    pub note: Text,
+    pub note: LongText,
     /// Repositories, hosts and exporters that were used, ascending. The brief must list them.
     #[n(2)]
     pub used: Vec<Name>,
@@ -432,7 +432,7 @@ pub enum MissionActV1 {
     Assign(#[n(0)] SubjectId),
     /// Complete the mission. Names what later missions should know.
     #[n(9)]
-    Complete(#[n(0)] Vec<Text>),
+    Complete(#[n(0)] Vec<LongText>),
     /// Cancel a mission that persons have not confirmed yet. Its proposer may do so too.
     #[n(10)]
     Cancel,

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::base::Text;
+use super::base::LongText;
 use super::mission::{
     BranchKind, MissionAnswerV1, MissionDisposition, MissionReadingV1, ProofMethod, StepPhase,
 };
@@ -110,7 +110,7 @@ pub struct ClosePacketV1 {
     pub used: Vec<Name>,
     /// What later missions should know.
     #[n(8)]
-    pub carry_forward: Vec<Text>,
+    pub carry_forward: Vec<LongText>,
     /// How many missions have ended, with this one. Records for people are written in this order.
     #[n(9)]
     pub end_number: u64,

@@ -140,11 +140,11 @@ impl Draw for Name {
     }
 }
 
-impl Draw for Text {
-    fn draw(g: &mut Gen) -> Text {
+impl<const MAX: usize> Draw for BoundedText<MAX> {
+    fn draw(g: &mut Gen) -> Self {
         const LETTERS: [char; 6] = ['a', ' ', 'ß', '€', '"', '𐍈'];
         let text: String = (0..g.below(40)).map(|_| LETTERS[g.below(6)]).collect();
-        Text::new(&text).unwrap()
+        Self::new(&text).unwrap()
     }
 }
 

@@ -113,7 +113,7 @@ fn acts_about(number: MissionNumber, mission: &Mission, bound: &Bound) -> Vec<Ac
     };
     let claim = ClaimV1 {
         value: digest("solved"),
-        note: Text::default(),
+        note: LongText::default(),
         used: Vec::new(),
     };
     let failed = MissionDecision::Close(MissionDisposition::Failed);

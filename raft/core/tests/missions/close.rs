@@ -67,7 +67,7 @@ fn ksp_g6_the_close_packet_says_what_the_mission_leaves() {
     assert!(packet.proofs.iter().all(Option::is_some));
     assert!(packet.open_branches.is_empty() && packet.ended_intents.is_empty());
     assert_eq!(packet.spent, 60);
-    let notes = [Text::lossy("the notes are in the wiki")];
+    let notes = [LongText::lossy("the notes are in the wiki")];
     assert_eq!(packet.carry_forward, notes);
 }
 
@@ -194,7 +194,7 @@ pub(crate) fn ksp_g12_the_privacy_receipt_lists_the_used_places_of_the_scope() {
     world.land_for(mission, NO_COMMIT, 1);
     let claim = MissionActV1::Claim(ClaimV1 {
         value: digest("value"),
-        note: Text::default(),
+        note: LongText::default(),
         used: vec![id("a-tracker")],
     });
     let refusal = refused_act(&mut world, mission, claim);

@@ -76,7 +76,7 @@ fn ksp_gt1_a_brief_without_a_field_is_refused_by_name() {
     let mut world = World::with_missions();
     type Change = fn(&mut BriefV1);
     let cases: [(Change, MissingField); 12] = [
-        (|it| it.goal = Text::default(), MissingField::Goal),
+        (|it| it.goal = LongText::default(), MissingField::Goal),
         (|it| it.steps.clear(), MissingField::Steps),
         (|it| it.steps.reverse(), MissingField::Steps),
         (|it| it.steps.truncate(2), MissingField::Acceptance),
@@ -261,7 +261,7 @@ fn a_brief_has_a_limited_number_of_steps() {
 fn the_texts_of_a_command_have_a_limited_size() {
     let mut world = World::with_missions();
     let mission = world.start_mission(brief());
-    let text = Text::lossy(&"x".repeat(1_024));
+    let text = LongText::lossy(&"x".repeat(1_024));
     let most = MISSION_BYTES_MAX / 1_024;
     let notes = |count| MissionActV1::Complete(vec![text.clone(); count]);
     // The texts alone have the maximum size, so the command is larger.

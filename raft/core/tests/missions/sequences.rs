@@ -183,7 +183,7 @@ impl RandomRun {
         };
         let claim = ClaimV1 {
             value: claimed,
-            note: Text::default(),
+            note: LongText::default(),
             used: vec![id("repo")],
         };
         self.act(number, MissionActV1::Claim(claim))?;

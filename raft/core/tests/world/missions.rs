@@ -31,7 +31,7 @@ pub fn contract(phase: StepPhase, method: ProofMethod, target: &str, expected: &
 /// A landing on `main`, a test run, a person's judgement, and a reset.
 pub fn brief() -> BriefV1 {
     BriefV1 {
-        goal: Text::lossy("a better main branch"),
+        goal: LongText::lossy("a better main branch"),
         steps: vec![
             contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"),
             contract(StepPhase::Work, ProofMethod::Command, "make test", "passed"),
@@ -218,7 +218,7 @@ impl World {
     pub fn claim_value(&mut self, mission: MissionNumber, value: Digest) -> Accepted {
         let claim = ClaimV1 {
             value,
-            note: Text::lossy("see for yourself"),
+            note: LongText::lossy("see for yourself"),
             used: vec![id("repo")],
         };
         self.act(mission, MissionActV1::Claim(claim))

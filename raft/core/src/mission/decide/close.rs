@@ -1,7 +1,7 @@
 //! The end of a mission. Nothing that it used in the journal remains (KSP-G7).
 
 use redlatch_types::records::{
-    ClosePacketV1, MissionChange, MissionDisposition, SovereignActionIntentV1, Text,
+    ClosePacketV1, LongText, MissionChange, MissionDisposition, SovereignActionIntentV1,
 };
 use redlatch_types::{IntentDigest, Refusal};
 
@@ -16,7 +16,7 @@ use crate::planted::Bug;
 /// Completes a mission if all its steps are proven, the reset included, and no branch is open.
 pub(super) fn complete(
     live: &LiveMission<'_>,
-    carry_forward: &[Text],
+    carry_forward: &[LongText],
 ) -> Result<MissionChange, Refusal> {
     let mission = live.mission;
     ensure(live.has_slot(), Refusal::WrongState)?;
@@ -39,7 +39,7 @@ pub(super) fn cancel(live: &LiveMission<'_>) -> Result<MissionChange, Refusal> {
 pub(super) fn closed(
     live: &LiveMission<'_>,
     disposition: MissionDisposition,
-    carry_forward: &[Text],
+    carry_forward: &[LongText],
 ) -> Result<MissionChange, Refusal> {
     let mission = live.mission;
     let ended = live.state.missions.as_ref().map_or(0, Missions::ended);
