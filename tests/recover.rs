@@ -1,12 +1,16 @@
 //! Tests the recovery of a development organism that has lost all nodes, with the commands of
 //! docs/recovery.md. `runbook.rs` tests the steps of an operator in production.
 
-use redlatch_tests::organism::Organism;
-use redlatch_tests::repository;
+use std::path::Path;
+
+use redlatch_tests::cluster::STEP_TIMEOUT;
+use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
+use redlatch_tests::process::{Process, command};
+use redlatch_tests::{binary, eventually, repository};
+use rustix::process::Signal;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// The processes that end once when they learn of a new history.
-const PARTIES: [&str; 6] = ["sentinel", "actuator", "v1", "v2", "v3", "v4"];
+const REFUSED: i32 = 3;
 /// The folders in the manual.
 const MANUAL_ORGANISM: &str = "--dir /tmp/organism ";
 const MANUAL_BACKUPS: &str = "/tmp/backups";
@@ -31,22 +35,73 @@ fn a_development_organism_is_restored_by_one_command() {
         let answer = organism.tool(&words);
         assert_eq!(answer.code, Some(0), "{command}: {answer:#?}");
     };
+    let land = |organism: &Organism, file| organism.land(&organism.commit(file), LAND_TIMEOUT_S);
+    land(&organism, "saved").assert_exit(0, &[]);
     run(&organism, save);
-    // The backup lacks this RED, and no node keeps it.
-    let raise = ["red", "raise", "--scope", "subject:agent", "--reason", "a"];
-    organism.tool(&raise).assert_exit(0, &[]);
-    organism.wait_until_stops_end("a RED was raised");
+    // The backup lacks what follows, and no node keeps it.
+    land(&organism, "lost").assert_exit(0, &[]);
+    revoke_key_and_raise_red(&mut organism);
     organism.kill_all();
     for node in NODES {
         organism.wipe(node);
     }
     run(&organism, restore);
-    for name in PARTIES.into_iter().chain(NODES) {
-        organism.spawn_with(name, &[]);
-    }
-    organism.restart_under_new_terms(&PARTIES);
-    organism.wait_until_stops_end("the sentinel has raised the RED again");
-    organism.reset_all_stops("the nodes are new");
+
+    let mut dev = command(&binary("redlatch"));
+    dev.args(["dev", "--ready-within", "600"])
+        .arg(organism.organism_folder());
+    let mut dev = Process::start(&mut dev, Path::new(&organism.path("dev.log")));
+    end_the_stop(&organism);
+    eventually("all processes are ready", STEP_TIMEOUT, || {
+        dev.output().contains("ready; try").then_some(())
+    });
     // People open each scope by itself: they raise the grant that covers it.
-    assert_eq!(organism.grant_of("agent").1, "A0");
+    land(&organism, "early").assert_exit(REFUSED, &["propose grant promote"]);
+    organism.promote_step_by_step("agent");
+    land(&organism, "new").assert_exit(0, &[]);
+    run(&organism, save);
+    damage_is_noticed(&organism, &format!("{backups}/organism"));
+    dev.signal(Signal::TERM);
+    assert!(dev.wait("redlatch dev stops").success());
+}
+
+fn revoke_key_and_raise_red(organism: &mut Organism) {
+    let rules = organism.tool(&["-o", "json", "governance"]).json();
+    let mut keys = rules["human_keys"].as_array().expect("a list").iter();
+    let key = keys.find(|it| it["person"] == "deputy").expect("a key");
+    organism.propose_and_approve(&["key", "revoke", key["key"].as_str().expect("an id")]);
+    // A verifier is ready only when it has read the whole journal.
+    organism.stop("v1");
+    organism.start_again("v1");
+    let raise = ["red", "raise", "--scope", "subject:agent", "--reason", "a"];
+    organism.tool(&raise).assert_exit(0, &[]);
+    organism.wait_until_stops_end("a RED was raised");
+}
+
+/// The RED is in force again. It ends only together with the freeze, and not by the revoked key.
+fn end_the_stop(organism: &Organism) {
+    eventually("the RED is in force again", STEP_TIMEOUT, || {
+        let status = organism.tool(&["status"]);
+        let shown = status.out + &status.err;
+        let signs = ["1 RED is in force again", "tested successfully"];
+        signs.iter().all(|it| shown.contains(it)).then_some(())
+    });
+    organism.wait_until_stops_end("the sentinel has raised the RED again");
+    let rules = organism.tool(&["-o", "json", "governance"]).json();
+    let freeze = rules["grounds"][0]["ground"].as_str().expect("a number");
+    let partial = organism.tool(&["propose", "reset", "--cause", "a", "--ground", freeze]);
+    partial.assert_exit(0, &["will not carry out this reset"]);
+    let reset = organism.propose(&["reset", "--cause", "the nodes are new"]);
+    organism.approve("deputy", &reset).assert_exit(REFUSED, &[]);
+    organism.approve("approver", &reset).assert_exit(0, &[]);
+}
+
+/// Damages a backup of the new history, one file after the other.
+fn damage_is_noticed(organism: &Organism, backup: &str) {
+    let snapshot = |verb| organism.tool(&["snapshot", verb, backup]);
+    snapshot("verify").assert_exit(0, &[]);
+    std::fs::write(format!("{backup}/act"), "cut off").expect("writable");
+    snapshot("verify").assert_exit(1, &["act is damaged"]);
+    std::fs::remove_dir_all(format!("{backup}/tile/entries")).expect("removable");
+    snapshot("save").assert_exit(1, &["is missing in"]);
 }

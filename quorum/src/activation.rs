@@ -34,9 +34,9 @@ use redlatch_link::diagnostics::Condition;
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, SyncState, Trust, Wanted};
 use redlatch_link::store::Store;
 use redlatch_link::world::{self, Monotonic};
-use redlatch_types::Digest;
 use redlatch_types::event::Event;
 use redlatch_types::records::{AutonomyGrantV1, ClientIdentityV1};
+use redlatch_types::{Digest, HumanKeyId};
 
 use crate::alarm::{Alarm, FatalCause};
 use crate::ballot_history;
@@ -195,20 +195,22 @@ impl<S: Store> Activation<S> {
         is_complete
     }
 
-    /// Stores grants and subjects. This must happen before the position is stored, or a crash could lose them.
+    /// Stores grants, subjects and revoked keys. This must happen before the position is stored, or a crash could lose them.
     async fn save_grants_and_subjects(&self, batch: &Batch) -> Result<(), FatalCause> {
         let proven = batch.news.iter().filter_map(|(_, news)| match news {
             FollowedEvent::Proven(proven) => Some(proven.event()),
             FollowedEvent::Unproven(_) => None,
         });
         let grants: Vec<_> = proven.clone().filter_map(grant).cloned().collect();
+        let keys: Vec<_> = proven.clone().filter_map(revoked_key).collect();
         let subjects: Vec<_> = proven.filter_map(subject).cloned().collect();
-        if grants.is_empty() && subjects.is_empty() {
+        if grants.is_empty() && subjects.is_empty() && keys.is_empty() {
             return Ok(());
         }
         let store = self.store.clone();
         let keep = world::blocking(move || {
             ballot_history::save_grants(&store, &grants)?;
+            ballot_history::save_revoked_keys(&store, &keys)?;
             ballot_history::save_subjects(&store, &subjects)
         });
         keep.await
@@ -235,10 +237,12 @@ impl<S: Store> Activation<S> {
         Ok(true)
     }
 
-    /// Selects further events: grants (intents refer to them by id), subjects (their keys can end), new histories, and
-    /// boots of this verifier.
+    /// Selects further events: grants (intents refer to them by id), subjects (their keys can end), revoked approval
+    /// keys, new histories, and boots of this verifier.
     fn wanted(&self, event: &Event) -> Wanted {
-        if grant(event).is_some() || subject(event).is_some() || event.recovery().is_some() {
+        let is_stored =
+            grant(event).is_some() || subject(event).is_some() || revoked_key(event).is_some();
+        if is_stored || event.recovery().is_some() {
             return Wanted::Proof;
         }
         self.boot_counter.wanted(event)
@@ -312,6 +316,13 @@ fn grant(event: &Event) -> Option<&AutonomyGrantV1> {
 fn subject(event: &Event) -> Option<&ClientIdentityV1> {
     match event {
         Event::SubjectChanged(subject) => Some(subject),
+        _ => None,
+    }
+}
+
+fn revoked_key(event: &Event) -> Option<HumanKeyId> {
+    match event {
+        Event::HumanKeyChanged(key) => key.revoked_at_optional.map(|_| key.id()),
         _ => None,
     }
 }

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use redlatch_ballot::FrozenIntent;
 use redlatch_link::store::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{AutonomyGrantV1, ClientIdentityV1, VoteVerdict};
-use redlatch_types::{Canonical, Digest, IntentDigest, PublicKey, SubjectId};
+use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, PublicKey, SubjectId};
 
 use crate::evaluate::{BallotCount, BallotHistory, Case};
 use crate::store::{self, StorageError, row};
@@ -23,6 +23,7 @@ use crate::store::{self, StorageError, row};
 const GRANTS: Table = Table("grants");
 const SUBJECTS: Table = Table("subjects");
 const ENDED: Table = Table("ended");
+const REVOKED_KEYS: Table = Table("revoked-keys");
 const PAST: Table = Table("past");
 /// Most ended keys that are read. It exceeds the number of subjects that an organism revokes.
 const ENDED_MAX: usize = 65_536;
@@ -309,6 +310,21 @@ pub(crate) fn revoked_subjects<S: Store>(store: &S) -> Result<Vec<(SubjectId, u6
         }
     }
     Ok(revoked)
+}
+
+/// Stores the ids of revoked approval keys. A recovery asks for them if the journal is lost.
+pub(crate) fn save_revoked_keys<S: Store>(
+    store: &S,
+    keys: &[HumanKeyId],
+) -> Result<(), StoreError> {
+    keys.iter()
+        .try_for_each(|id| store.put(REVOKED_KEYS, &id.0.0, &[]))
+}
+
+/// The ids of revoked approval keys.
+pub(crate) fn revoked_keys<S: Store>(store: &S) -> Result<Vec<Vec<u8>>, StoreError> {
+    let rows = store.range(REVOKED_KEYS, &[], None, ENDED_MAX)?;
+    Ok(rows.into_iter().map(|(id, _)| id).collect())
 }
 
 /// Stores a changed subject, and updates the list of invalid keys.

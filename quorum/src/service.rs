@@ -367,8 +367,13 @@ impl<S: Store> Verifier for VerifierService<S> {
         let head = self.0.witness.last().await;
         let head = head.map_err(|_| NoAnswer::Unavailable.status("this verifier is stopping"))?;
         let store = self.0.store.clone();
-        let revoked = world::blocking(move || ballot_history::revoked_subjects(&store)).await;
-        let revoked = revoked.map_err(|error| NoAnswer::Unavailable.status(error.to_string()))?;
+        let revoked = world::blocking(move || {
+            let keys = ballot_history::revoked_keys(&store)?;
+            ballot_history::revoked_subjects(&store).map(|subjects| (subjects, keys))
+        });
+        let (revoked, revoked_keys) = revoked
+            .await
+            .map_err(|error| NoAnswer::Unavailable.status(error.to_string()))?;
         let revoked = revoked.into_iter().map(|(name, at)| v1::RevokedSubject {
             name: name.to_string(),
             revoked_at: at,
@@ -377,6 +382,7 @@ impl<S: Store> Verifier for VerifierService<S> {
             head: head.map(|note| note.to_string()).unwrap_or_default(),
             claim: self.0.boots.own().envelope().to_canonical(),
             revoked: revoked.collect(),
+            revoked_keys,
         }))
     }
 }

@@ -232,6 +232,21 @@ impl TileFolder {
         self.store(ROSTERS, &links.collect::<Vec<_>>().to_canonical())
     }
 
+    /// Checks that the folder has the act that began the present history, if an act began it.
+    ///
+    /// # Errors
+    /// [`TileFolderError`] if the file is missing or has other content.
+    pub fn check_act(&self) -> Result<(), TileFolderError> {
+        let Some(act) = self.rosters()?.iter().rev().find_map(recovery_act) else {
+            return Ok(());
+        };
+        let path = self.path.join(ACT);
+        match file::read_file(&path)? == act.to_canonical() {
+            true => Ok(()),
+            false => Err(damaged(&path, &"it is not the act that began this history")),
+        }
+    }
+
     /// The leaves from a position on that survivors of a lost majority had, in order. Nodes and
     /// witnesses may not have signed them. The journal in the folder may have grown since they were
     /// stored. There are none if the survivors' first leaf is later.

@@ -485,7 +485,7 @@ impl Organism {
     /// Waits until the processes in `ended` have ended, and starts them again. Returns when the stop
     /// path works, and everything is still frozen.
     #[track_caller]
-    pub fn restart_under_new_terms(&mut self, ended: &[&'static str]) {
+    fn restart_under_new_terms(&mut self, ended: &[&'static str]) {
         for name in ended {
             self.wait_for_failure(name);
         }
@@ -499,7 +499,7 @@ impl Organism {
 
     /// Lets persons reset everything that is frozen, and waits until the organism works again.
     #[track_caller]
-    pub fn reset_all_stops(&mut self, cause: &str) {
+    fn reset_all_stops(&mut self, cause: &str) {
         eventually("witnesses have signed the roster", STEP_TIMEOUT, || {
             self.restart_ended();
             let notes = self.tool(&["status"]).err;

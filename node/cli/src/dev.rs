@@ -52,6 +52,9 @@ struct ProcessKind {
     binary: &'static str,
 }
 
+/// How often a process is started again before the organism is ready.
+const RESTARTS_MAX: usize = 3;
+
 /// All kinds, in the order in which they are started.
 const PROCESS_KINDS: [ProcessKind; 4] = [
     ProcessKind {
@@ -117,6 +120,11 @@ impl Process {
     pub(crate) fn restart(&mut self, folder: &Path) -> Result<(), Failure> {
         self.child = start_child(&self.name, &self.binary, &self.file, folder)?;
         Ok(())
+    }
+
+    /// Whether this process has ended and is not a node.
+    fn is_ended_party(&mut self) -> bool {
+        self.role != "node" && self.child.ended().is_some()
     }
 
     /// The address of one key in the `[listen]` section.
@@ -191,7 +199,7 @@ pub(crate) async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let is_running = tokio::select! {
         biased;
         () = stopped() => Ok(false),
-        ready = until_ready(&mut processes, ready) => ready.map(|()| true),
+        ready = supervise_until_ready(&mut processes, folder, ready) => ready.map(|()| true),
     };
     let is_running = match is_running {
         Ok(true) => check_builds(folder, common, &binary).await.map(|()| true),
@@ -320,10 +328,38 @@ fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
     section.filter_map(address).collect()
 }
 
-/// Waits until every process is ready, except nodes that the roster does not name yet.
+/// Waits until every process is ready. Verifiers, sentinel and actuator end when they learn of an act of the root, so
+/// this function starts them again, as a service manager would.
+async fn supervise_until_ready(
+    processes: &mut [Process],
+    folder: &Path,
+    within: Duration,
+) -> Result<(), Failure> {
+    let started = Monotonic::now();
+    let mut restarts = vec![0; processes.len()];
+    while let Err(failure) = until_ready(processes, within.saturating_sub(started.elapsed())).await
+    {
+        let Some(index) = processes.iter_mut().position(Process::is_ended_party) else {
+            return Err(failure);
+        };
+        let process = &mut processes[index];
+        restarts[index] += 1;
+        if restarts[index] > RESTARTS_MAX {
+            return Err(process.child.failure(&process.name).unwrap_or(failure));
+        }
+        output::note(&format!("{} stopped; starting it again", process.name));
+        process.restart(folder)?;
+    }
+    Ok(())
+}
+
+/// Waits until every process is ready, except nodes that the roster does not name yet. Fails as soon as a verifier, the
+/// sentinel or the actuator ends, because the others may wait for it.
 async fn until_ready(processes: &mut [Process], within: Duration) -> Result<(), Failure> {
     let started = Monotonic::now();
-    for process in processes {
+    for index in 0..processes.len() {
+        let mut others: Vec<&mut Process> = processes.iter_mut().collect();
+        let process = others.remove(index);
         if process.awaits_roster {
             output::note(&format!(
                 "{} is waiting until the roster names it",
@@ -331,11 +367,28 @@ async fn until_ready(processes: &mut [Process], within: Duration) -> Result<(), 
             ));
             continue;
         }
-        let left = within.saturating_sub(started.elapsed());
-        process.until_ready(left).await?;
+        tokio::select! {
+            biased;
+            failure = failure_of_a_party(others) => return Err(failure),
+            ready = process.until_ready(within.saturating_sub(started.elapsed())) => ready?,
+        }
         output::note(&format!("{} is ready", process.name));
     }
     Ok(())
+}
+
+/// Waits until one of these processes ends that is not a node.
+async fn failure_of_a_party(mut processes: Vec<&mut Process>) -> Failure {
+    processes.retain(|it| it.role != "node");
+    loop {
+        if let Some(failure) = processes
+            .iter_mut()
+            .find_map(|it| it.child.failure(&it.name))
+        {
+            return failure;
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Checks that the running nodes are from the same build as the executable that was started.

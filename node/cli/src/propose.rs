@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use redlatch_journal::IndexKey;
+use redlatch_journal::decide::names_every_ground;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file;
 use redlatch_link::nodes::CallError;
@@ -500,8 +501,15 @@ fn reset(cause: &str, grounds: &[u64], in_force: &InForce) -> Result<ResetPayloa
             "--cause is empty: say what went wrong and how it was repaired",
         ));
     }
-    Ok(ResetPayload {
+    let reset = ResetPayload {
         grounds: numbers,
         cause,
-    })
+    };
+    if !names_every_ground(in_force.grounds.iter(), &reset) {
+        output::note(
+            "warning: the journal will not carry out this reset. Name only grounds in force, and all that share a \
+             scope with them: redlatch governance lists them",
+        );
+    }
+    Ok(reset)
 }

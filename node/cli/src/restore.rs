@@ -107,8 +107,7 @@ async fn restore_organism(folder: &Path, arguments: &Restore, common: &Common) -
     }
     print(&restored, common)?;
     note(&format!(
-        "next: redlatch dev {}. Verifiers, sentinel and actuator stop once, when they learn of the new history: then \
-         start it again, and open the organism with redlatch propose reset --cause TEXT",
+        "next: redlatch dev {} --ready-within 600. Meanwhile end the stop: redlatch propose reset --cause TEXT",
         folder.display()
     ));
     Ok(0)

@@ -24,7 +24,7 @@ use redlatch_types::{Digest, Signed};
 
 use super::draft::{earlier_acts, last_sentinel};
 use super::findings::FindingsV1;
-use super::known::{Known, add_revocations};
+use super::known::{Known, add_revocations, add_revoked_keys};
 use super::survivors::Answers;
 use super::tail::{Tail, contradiction};
 use crate::answer::Collected;
@@ -328,6 +328,7 @@ impl Backup {
         }
         known.add_to(&mut findings, &state, receipts)?;
         add_revocations(&mut findings, &state, &answers.revoked);
+        add_revoked_keys(&mut findings, &state, &answers.revoked_keys);
         let sentinel = last_sentinel(&state, &earlier_acts(&state, &findings)?)?;
         let last_red = findings.outboxes.get(&sentinel);
         self.folder.store_survivors(backup.size, &tail.leaves)?;

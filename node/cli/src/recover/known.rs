@@ -158,6 +158,31 @@ pub(super) fn add_revocations(
     }
 }
 
+/// Adds the approval keys that verifiers remember as revoked, if the recovery would put them in force.
+pub(super) fn add_revoked_keys(
+    findings: &mut FindingsV1,
+    state: &State,
+    remembered: &BTreeMap<HumanKeyId, String>,
+) {
+    let persons = lost_persons(findings);
+    let kept = state
+        .authority
+        .governance
+        .iter()
+        .flat_map(|it| it.human_keys.values());
+    let lost = persons.iter().flat_map(|it| &it.human_keys);
+    let keys = kept.map(|it| &it.key).chain(lost);
+    for key in keys.filter(|it| it.revoked_at_optional.is_none()) {
+        let (id, person) = (key.id(), &key.subject_id);
+        if let Some(verifier) = remembered.get(&id) {
+            note(&format!(
+                "{verifier} remembers that key {id} of {person} was revoked"
+            ));
+            findings.add_revoked_key(id);
+        }
+    }
+}
+
 /// The record of a subject, revoked. `persons` are those of lost acts of the root.
 fn revoked(
     governance: &Governance,

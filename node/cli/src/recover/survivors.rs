@@ -3,7 +3,7 @@
 //! | party | knows |
 //! |---|---|
 //! | node | leaves after those of the backup |
-//! | verifier | the last head that it has witnessed, the numbers of its boots, and revoked subjects |
+//! | verifier | the last head that it has witnessed, the numbers of its boots, revoked subjects and approval keys |
 //! | sentinel | its last RED, and which REDs are in force |
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::note::Note;
 use redlatch_types::records::BootClaimV1;
-use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch, PublicKey, SubjectId};
+use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, SubjectId};
 use tonic::{Response, Status};
 
 use super::tail::Tail;
@@ -42,6 +42,8 @@ pub(super) struct Answers {
     pub(super) highest: u64,
     /// The subjects that a verifier remembers as revoked: time of the last revocation, and name of the verifier.
     pub(super) revoked: BTreeMap<SubjectId, (u64, String)>,
+    /// The approval keys that a verifier remembers as revoked, each with the name of that verifier.
+    pub(super) revoked_keys: BTreeMap<HumanKeyId, String>,
     /// The sentinel's key, the number of its last RED, and the outbox root after it.
     pub(super) outbox: Option<(PublicKey, (OutboxEpoch, Digest))>,
     /// Number of REDs that the sentinel has not closed.
@@ -134,6 +136,12 @@ impl Answers {
                 claim.generation.max(claim.key_epoch.0)
             });
             self.highest = self.highest.max(numbers);
+            let keys = answer
+                .revoked_keys
+                .into_iter()
+                .filter_map(|id| id.try_into().ok());
+            self.revoked_keys
+                .extend(keys.map(|id| (HumanKeyId(Digest(id)), name.clone())));
             for revoked in answer.revoked {
                 if let Ok(subject) = revoked.name.parse() {
                     let last = self.revoked.entry(subject).or_default();

@@ -59,7 +59,7 @@ fn folders(path: &Path) -> Result<Vec<PathBuf>, Failure> {
 /// Describes a saved journal. `None` if the folder has none.
 pub(super) fn describe(path: &Path) -> Option<ListedJournal> {
     let folder = TileFolder::new(path);
-    if matches!(folder.checkpoint(), Ok(None)) {
+    if matches!(folder.checkpoint(), Ok(None)) && folder.genesis().is_err() {
         return None;
     }
     let name = path.file_name().unwrap_or(path.as_os_str());
@@ -69,7 +69,9 @@ pub(super) fn describe(path: &Path) -> Option<ListedJournal> {
         Some(format!("{tile} is missing"))
     };
     let problem = match &head {
-        Ok(head) => missing(head.checkpoint.size),
+        Ok(head) => {
+            missing(head.checkpoint.size).or_else(|| Some(folder.check_act().err()?.to_string()))
+        }
         Err(failure) => Some(failure.text.clone()),
     };
     let head = head.ok();

@@ -107,6 +107,10 @@ async fn add(
         if !is_same || saved.origin.history > new.origin.history {
             return Err(other_journal(folder, &new));
         }
+        if let Some(tile) = folder.first_missing(before) {
+            let path = folder.path().display();
+            return Err(folder::damaged(format!("{tile} is missing in {path}")));
+        }
         if saved.origin == new.origin && saved.size >= new.size {
             return Ok(before);
         }

@@ -69,6 +69,7 @@ pub(crate) fn replay(path: &Path, to: Option<u64>, format: Format) -> Done {
 /// [`Failure`] that names the first bad leaf, or the part that is damaged.
 pub(super) fn verify(folder: &TileFolder) -> Result<(SignedHead, State), Failure> {
     let head = folder::signed_head(folder)?;
+    folder.check_act()?;
     let state = decide_again(folder, None)?;
     head.check(&state)?;
     check_roster(&head, &state)?;

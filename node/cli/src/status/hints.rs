@@ -45,7 +45,7 @@ impl Situation<'_> {
                 reds => format!("{reds} REDs are in force again"),
             };
             hints.push(format!(
-                "{stopped}. Open scope by scope: redlatch propose reset --cause TEXT"
+                "{stopped}. End all stops with redlatch propose reset --cause TEXT, then raise the grants one by one"
             ));
         }
         let has_backup = match self.backed_up {

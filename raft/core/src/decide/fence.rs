@@ -6,6 +6,9 @@
 //! The fence judges a command at its position in the journal, and not at the time when it was
 //! proposed (M1-L4, M1-I14, M1-I34).
 
+use std::collections::BTreeSet;
+
+use redlatch_types::event::Ground;
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, RedScope, ResetPayload, SovereignActionIntentV1,
@@ -90,7 +93,7 @@ pub(crate) fn fence(state: &Authority, target: Target<'_>) -> Result<(), Refusal
         .any(|l| target.stopped_by(&l.receipt.mandate.scopes));
     require(!latched, Refusal::RedLatched, Bug::LatchUnseen)?;
     let frozen = match &target {
-        Target::Reset(_, reset) => !names_every_ground(state, reset),
+        Target::Reset(_, reset) => !names_every_ground(state.grounds.values(), reset),
         _ => {
             governance.epoch.issuance_frozen
                 || state.grounds.values().any(|g| target.stopped_by(&g.scopes))
@@ -111,24 +114,22 @@ pub(crate) fn fence(state: &Authority, target: Target<'_>) -> Result<(), Refusal
 
 /// Whether the reset names live grounds only, and also names every other ground that shares a scope
 /// with them.
-fn names_every_ground(state: &Authority, reset: &ResetPayload) -> bool {
-    let named = |number: &GroundNumber| reset.grounds.contains(number);
-    let scopes: Vec<&RedScope> = state
-        .grounds
-        .iter()
-        .filter(|(number, _)| named(number))
-        .flat_map(|(_, ground)| &ground.scopes)
-        .collect();
-    let all_live = reset.grounds.iter().all(|n| state.grounds.contains_key(n));
+pub fn names_every_ground<'a>(
+    grounds: impl Iterator<Item = &'a Ground> + Clone,
+    reset: &ResetPayload,
+) -> bool {
+    let named = |ground: &Ground| reset.grounds.contains(&ground.number);
+    let scopes = grounds.clone().filter(|it| named(it));
+    let scopes: Vec<&RedScope> = scopes.flat_map(|it| &it.scopes).collect();
+    let live: BTreeSet<GroundNumber> = grounds.clone().map(|it| it.number).collect();
+    let all_live = reset.grounds.iter().all(|number| live.contains(number));
     let shares = |scope: &RedScope| {
         *scope == RedScope::Everything
             || scopes.contains(&&RedScope::Everything)
             || scopes.contains(&scope)
     };
-    let no_ground_remains = state
-        .grounds
-        .iter()
-        .all(|(number, ground)| named(number) || !ground.scopes.iter().any(shares));
+    let mut others = grounds.filter(|it| !named(it));
+    let no_ground_remains = others.all(|it| !it.scopes.iter().any(shares));
     // `check_payload` refuses a reset that names no ground.
     all_live && (no_ground_remains || Bug::ResetForgetsGrounds.planted())
 }

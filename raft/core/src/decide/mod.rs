@@ -30,6 +30,7 @@ pub(crate) mod transaction;
 
 pub use authorize::{check_approval, explain_answer};
 pub(crate) use authorize::{check_person_signed, is_usable_key};
+pub use fence::names_every_ground;
 pub use relying_parties::origin_is_sound;
 
 use redlatch_types::event::{Accepted, Event};
