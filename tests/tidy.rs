@@ -4,6 +4,7 @@
 //!   files of the checkout ──source──▶ lines: raw text, code alone, test or production
 //!                                        │
 //!   crates     dependencies, pure crates, refused packages, lints      (from Cargo's output)
+//!   compiler   the groups of RocksDB's files contain each file once
 //!   sources    opening comments, words banned in cores, one signature check, nonces
 //!   leftovers  unfinished notes and paths of one machine
 //!   commands   every positive command passes the fence
@@ -26,6 +27,8 @@
 
 #[path = "tidy/commands.rs"]
 mod commands;
+#[path = "tidy/compiler.rs"]
+mod compiler;
 #[path = "tidy/crates.rs"]
 mod crates;
 #[path = "tidy/documents.rs"]
