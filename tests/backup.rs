@@ -68,6 +68,29 @@ fn a_backup_proves_itself_and_names_a_bad_leaf() {
     names_the_first_bad_leaf(&organism, &folder);
 }
 
+/// The receipt of a stop needs no witnesses, but the head of a backup does.
+#[test]
+fn saves_a_journal_whose_last_witnessed_leaf_is_a_stop() {
+    let mut organism = Organism::start("backup-stop");
+    let stop = |organism: &Organism, scope| {
+        answer(organism, &["red", "raise", "--reason=a", "--scope", scope]);
+        organism.wait_until_stops_end("a RED was raised");
+    };
+    stop(&organism, "mission:first");
+    let witnessed = eventually("n1 has witnesses for the stop", STEP_TIMEOUT, || {
+        let node = &organism.status()["nodes"][0];
+        let size: u64 = node["tree_size"].as_str()?.parse().ok()?;
+        (number(node, "witnessed_size") == size).then_some(size)
+    });
+    organism.kill("v1");
+    organism.kill("v2");
+    stop(&organism, "mission:second");
+    let folder = organism.path("saved");
+    let saved = answer(&organism, &["snapshot", "save", &folder, "--node", "n1"]);
+    assert!(number(&saved, "leaves") >= witnessed, "{saved}");
+    answer(&organism, &["journal", "export", &organism.path("export")]);
+}
+
 #[track_caller]
 fn the_commands_of_the_manual_work(organism: &Organism) {
     let page = repository().join("docs/backup.md");

@@ -254,13 +254,14 @@ async fn last_head(client: &Client, nodes: &Nodes) -> Result<Note, Failure> {
             Err(error) => failure = error,
         }
     }
-    match size.checked_sub(1) {
-        Some(last) => head_over(client, nodes, last).await,
-        None => Err(failure.into()),
+    if size == 0 {
+        return Err(failure.into());
     }
+    // The last leaf may be a stop or a freeze, whose receipt comes without witnesses.
+    head_over(client, nodes, 0).await
 }
 
-/// A head over this leaf that nodes and witnesses have signed.
+/// A node's highest head that covers this leaf and has the signatures that the leaf needs.
 async fn head_over(client: &Client, nodes: &Nodes, position: u64) -> Result<Note, Failure> {
     let receipt = client.ask(async |left| nodes.receipt(At::Position(position), left).await);
     let receipt = Receipt::parse(receipt.await?.as_bytes()).map_err(|error| {
