@@ -105,7 +105,7 @@ fn export_records(organism: &Organism) {
     let events = line["events"].as_array().expect("a list").iter();
     let proofs = events.filter(|it| it["change"] == "proven");
     let authors: Vec<_> = proofs.map(|it| it["by"].clone()).collect();
-    assert_eq!(authors, ["runner", "approver"]);
+    assert_eq!(authors, ["runner", "deputy"]);
     assert_eq!(export()["missions"], serde_json::json!([]));
     assert_eq!((read("m1.md"), read("missions.jsonl")), (text, lines));
 }

@@ -264,5 +264,7 @@ fn lists_which_journals_are_complete() {
     let problem = listed.problem.expect("a file is missing");
     assert_eq!(problem, "tile/entries/000 is missing");
     fs::remove_file(folder.path().join("checkpoint")).expect("it was there");
-    assert!(list::describe(place.path()).is_none());
+    let listed = list::describe(place.path()).expect("the rest of a journal");
+    assert!(listed.problem.is_some());
+    assert!(list::describe(&place.path().join("tile")).is_none());
 }

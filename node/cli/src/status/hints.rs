@@ -45,7 +45,7 @@ impl Situation<'_> {
                 reds => format!("{reds} REDs are in force again"),
             };
             hints.push(format!(
-                "{stopped}. End all stops with redlatch propose reset --cause TEXT, then raise the grants one by one"
+                "{stopped}. End all stops before you raise the grants: redlatch propose reset --cause TEXT"
             ));
         }
         let has_backup = match self.backed_up {
