@@ -102,7 +102,7 @@ planted! {
     Node(Node::VoteGivenTwice) "vote-given-twice": "a node votes for a second candidate in the same term",
         "split_votes" 1 => "election_safety";
     Node(Node::ShortLogElected) "short-log-elected": "a node votes for a candidate that lacks committed entries",
-        "split_votes" 4 => "leader_completeness";
+        "split_votes" 2 => "leader_completeness";
     Node(Node::StartFromSnapshot) "start-from-snapshot": "a restarted node does not replay its log",
         "leader_killed" 1 => "applied_monotone";
     Node(Node::OutcomesForgotten) "outcomes-forgotten": "a restarted node does not rebuild the first answers to commands",
@@ -150,7 +150,7 @@ planted! {
     Journal(Journal::AnyReadingCounts) "any-reading-counts": "a tick accepts clock readings of an earlier tick",
         "hostile_coordinator" 1 => "ticks_are_read_anew";
     Journal(Journal::RepeatRefused) "repeat-refused": "the journal refuses a repeated command that it has carried out",
-        "deposed_leader_status" 17 => "refused_never_happens";
+        "deposed_leader_status" 16 => "refused_never_happens";
     Journal(Journal::RepeatRefused) "repeat-answered-anew": "a repeated command gets another answer",
         "hostile_coordinator" 1 => "answers_repeat";
     Journal(Journal::CallerFromTheBody) "caller-from-the-body": "the journal takes the caller's name from the command",
