@@ -159,17 +159,18 @@ fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
         )));
     };
     let path = root.join(target);
+    let found = real(&path)?;
     // A missing file is absent only if its place is below the folder. A broken link has no place.
     let existing = path.ancestors().find(|it| it.symlink_metadata().is_ok());
     let place = existing.map(real).transpose()?.flatten();
     let goes_up = Path::new(target)
         .components()
         .any(|it| it == Component::ParentDir);
-    if goes_up || !place.as_ref().is_some_and(|it| it.starts_with(&root)) {
+    if goes_up || !place.is_some_and(|it| it.starts_with(&root)) {
         let text = format!("{target} is not below {}", folder.display());
         return Err(Failure::new(ExitCode::Refused, text).hint(FOLDER_HINT));
     }
-    Ok(place.filter(|_| existing == Some(&path)))
+    Ok(found)
 }
 
 /// What the runner reports: the expected text if one line of the content is exactly that, or else the first line.
@@ -325,6 +326,14 @@ mod tests {
             let failure = read_from(&[], target, "demo").await.expect_err(target);
             assert_eq!(failure.text, format!("a runner cannot read {target}"));
         }
+    }
+
+    /// Root may enter every folder, so another error stands in for a denied access.
+    #[test]
+    fn a_file_that_cannot_be_looked_up_is_not_absent() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let failure = read_file(&"a".repeat(300), folder.path()).expect_err("too long");
+        assert!(failure.text.starts_with("cannot find"), "{failure}");
     }
 
     #[test]
