@@ -195,8 +195,9 @@ impl<S: Store> Activation<S> {
         is_complete
     }
 
-    /// Stores grants, subjects and revoked keys. This must happen before the position is stored, or a crash could lose them.
-    async fn save_grants_and_subjects(&self, batch: &Batch) -> Result<(), FatalCause> {
+    /// Stores grants, subjects and revoked keys. This must happen before the position is stored, or a crash could lose
+    /// them.
+    async fn save_proven_records(&self, batch: &Batch) -> Result<(), FatalCause> {
         let proven = batch.news.iter().filter_map(|(_, news)| match news {
             FollowedEvent::Proven(proven) => Some(proven.event()),
             FollowedEvent::Unproven(_) => None,
@@ -268,7 +269,7 @@ impl<S: Store> Activation<S> {
         condition: &Condition,
     ) -> Result<(), Halt> {
         let trust = follower.trust();
-        self.save_grants_and_subjects(batch).await?;
+        self.save_proven_records(batch).await?;
         for (_, news) in &batch.news {
             let read = self.boot_counter.read(news).await;
             read.map_err(|error| FatalCause::Storage(error.to_string()))?;
