@@ -456,6 +456,15 @@ impl Git {
     }
 }
 
+/// The full name of a ref that a user typed: `main` and `heads/main` mean `refs/heads/main`. A name below `refs/` and an
+/// empty name stay as they are.
+pub(crate) fn full_ref(name: &str) -> String {
+    if name.is_empty() || name.starts_with("refs/") {
+        return name.to_owned();
+    }
+    format!("refs/heads/{}", name.strip_prefix("heads/").unwrap_or(name))
+}
+
 /// The subcommand in git's arguments. Settings (-c name=value) come before it.
 fn subcommand<S: AsRef<OsStr>>(arguments: &[S]) -> String {
     let mut words = arguments.iter().map(|it| it.as_ref().to_string_lossy());
@@ -506,6 +515,14 @@ mod tests {
             hex::encode(sha256),
             "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321"
         );
+    }
+
+    #[test]
+    fn a_short_name_means_a_branch() {
+        for name in ["a/b", "heads/a/b", "refs/heads/a/b"] {
+            assert_eq!(full_ref(name), "refs/heads/a/b");
+        }
+        assert_eq!(full_ref("refs/tags/v1"), "refs/tags/v1");
     }
 
     #[test]

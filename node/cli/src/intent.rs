@@ -18,7 +18,7 @@ use crate::answer::{self, Decimal};
 use crate::client::{Client, Signer, Stamp, refused, unexpected_answer};
 use crate::in_force::InForce;
 use crate::request::Request;
-use crate::{Common, Done, output, show};
+use crate::{Common, Done, git, output, show};
 
 /// How long a command is valid, in state time.
 const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
@@ -201,8 +201,8 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
                 .hint("git rev-parse prints full ids, with 40 or 64 hexadecimal digits")
         })
     };
-    let reference =
-        Text::new(&arguments.reference).map_err(|error| usage(format!("--ref: {error}")))?;
+    let reference = Text::new(&git::full_ref(&arguments.reference))
+        .map_err(|error| usage(format!("--ref: {error}")))?;
     Ok(LandPayload {
         resource: GitRef {
             repository: arguments.repo.clone(),
