@@ -63,10 +63,9 @@ fn keys_and_state_of_each_process_are_separate_and_private() {
         assert_eq!(mode & 0o077, 0, "{} is private", data.display());
         assert!(files_below(&data).len() > 3, "{node} keeps its state there");
     }
-    let report = cluster.ask(&["status"]);
+    let report = cluster.assert_nodes_work();
     let nodes = report["nodes"].as_array().expect("a list");
     assert_eq!(nodes.len(), 3);
-    assert_eq!(report["state"], "green");
     for node in nodes {
         let digest = node["state_digest"].as_str().expect("a text");
         let size = node["state_digest_size"].as_str().map(str::parse::<u64>);

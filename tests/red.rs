@@ -227,5 +227,5 @@ fn rejects_forged_reds_and_reds_from_other_roles() {
         reply.expect("an answer").reply,
         Reply::Accepted(_)
     ));
-    assert_eq!(cluster.ask(&["status"])["state"], "green");
+    cluster.assert_nodes_work();
 }

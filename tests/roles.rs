@@ -321,11 +321,8 @@ fn m1_i7_every_call_refuses_every_wrong_role() {
             assert_eq!(may_submit(&caller, number), may, "{role} submits {kind}");
         }
     }
-    assert_eq!(
-        cluster.ask(&["status"])["state"],
-        "green",
-        "no call changed anything"
-    );
+    // No call has stopped anything.
+    cluster.assert_nodes_work();
 }
 
 /// Whether the role may submit this kind of command. The command itself is invalid, so an accepted
@@ -453,6 +450,6 @@ fn bad_handshakes_and_silent_connections_block_no_client() {
         }
     }
     cluster.freeze("refs/heads/through-the-crowd");
-    assert_eq!(cluster.ask(&["status"])["state"], "green");
+    cluster.assert_nodes_work();
     drop(held);
 }

@@ -202,6 +202,19 @@ impl Cluster {
         answer.json()
     }
 
+    /// Checks that all nodes answer, that one leads, and that nothing is stopped. Returns the report
+    /// of `status`. Its state is `unavailable`, because sentinel and actuator do not run.
+    #[track_caller]
+    pub fn assert_nodes_work(&self) -> Value {
+        let report = self.tool(&["status"]).json();
+        let nodes = report["nodes"].as_array().expect("a list");
+        let all_answer = nodes.iter().all(|it| it["unreachable"].is_null());
+        let has_leader = nodes.iter().any(|it| it["role"] == "leader");
+        assert!(all_answer && has_leader, "{report}");
+        assert_ne!(report["state"], "stopped", "{report}");
+        report
+    }
+
     /// Freezes the landing of a new commit with the tool. Returns the intent and its position in
     /// the journal.
     #[track_caller]
