@@ -44,6 +44,11 @@ for unit in "$units"/redlatch-*.service; do
     [ "$account" = git ] || grep -q '^DynamicUser=yes$' "$unit" || grep -rqs "^u $account " "$root/usr/lib/sysusers.d" || fail "no package creates $account"
 done
 
+# Each page that a unit or an alert names is in the packages.
+for page in $(sed -n 's#.*\(Documentation=\|runbook_url: \)##p' "$units"/* "$root"/usr/share/doc/*/examples/alerts.yml); do
+    [ -s "$root${page#file://}" ] || fail "no package contains the page $page"
+done
+
 # The service manager's own check. It also misses units of the system, which no package of ours contains.
 mistakes() {
     local found

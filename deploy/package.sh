@@ -97,8 +97,7 @@ package() {
 Package: $1
 Version: $version
 Architecture: $(dpkg --print-architecture)
-Maintainer: redlatch <https://github.com/redlatch/redlatch>
-Homepage: https://github.com/redlatch/redlatch
+Maintainer: ${DEBFULLNAME:-redlatch} <${DEBEMAIL:-root@localhost}>
 Section: admin
 Priority: optional
 Installed-Size: $(find "$root/usr" -type f -printf '%s\n' | awk '{ kib += int(($1 + 1023) / 1024) } END { print kib }')
@@ -119,6 +118,9 @@ begin() {
 begin redlatch
 put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,backup.service,backup.timer}
 put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/alerts.yml
+# Units and alerts name these pages.
+put 644 usr/share/doc/redlatch README.md SECURITY.md
+cp -r --no-preserve=mode docs "$root/usr/share/doc/redlatch"
 package redlatch ", git (>= 1:2.36)" "authority between agents and what cannot be undone: command-line tool and gate"
 
 for process in "${processes[@]}"; do
