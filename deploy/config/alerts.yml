@@ -13,7 +13,7 @@ groups:
       - alert: RedlatchStopPathUnproven
         expr: min(redlatch_stop_path_age_milliseconds) > 180000
         annotations:
-          runbook_url: https://github.com/redlatch/redlatch/blob/main/docs/runbook/lost-sentinel.md
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/lost-sentinel.md
           summary: "No test pulse of the sentinel has reached the journal for three minutes"
           description: "After five minutes nothing positive is decided. The sentinel's /readyz says what is missing."
       - alert: RedlatchRedNotClosed
@@ -24,7 +24,7 @@ groups:
         expr: redlatch_sentinel_beat_age_milliseconds > 1000
         for: 10s
         annotations:
-          runbook_url: https://github.com/redlatch/redlatch/blob/main/docs/runbook/lost-actuator.md
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/lost-actuator.md
           summary: "The actuator does not answer the sentinel's beats, so gates with a hold line refuse pushes"
       - alert: RedlatchGateNotAsked
         expr: redlatch_gate_is_asked == 0
@@ -34,6 +34,13 @@ groups:
           description: >-
             Refs may move without the gate, even after a RED. The log of `redlatch gate watch` says why. docs/gate.md
             lists the causes.
+  - name: redlatch-settings
+    rules:
+      - alert: RedlatchSettingHasNoEffect
+        expr: redlatch_config_flaws_count > 0
+        annotations:
+          summary: "A setting of {{ $labels.instance }} cannot do what it says, such as a rule that forbids nothing"
+          description: "`config check` on that host names the setting, and what to write."
   - name: redlatch-backup
     # These metrics come from the node exporter of the host that saves the journal, with its systemd collector.
     rules:
@@ -52,7 +59,7 @@ groups:
         expr: redlatch_store_used_bytes / redlatch_store_limit_bytes > 0.8
         for: 5m
         annotations:
-          runbook_url: https://github.com/redlatch/redlatch/blob/main/docs/runbook/full-disk.md
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/full-disk.md
           summary: "The store of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its space"
           description: >-
             At 100% the node accepts only stops. Give it space, or an archive folder for old leaves. docs/deployment.md
@@ -60,7 +67,7 @@ groups:
       - alert: RedlatchDiskFull
         expr: redlatch_store_used_bytes >= redlatch_store_limit_bytes and redlatch_store_used_bytes > 0
         annotations:
-          runbook_url: https://github.com/redlatch/redlatch/blob/main/docs/runbook/full-disk.md
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/full-disk.md
           summary: "{{ $labels.instance }} accepts only stops, because its disk is full"
       - alert: RedlatchArchiveUnusable
         expr: redlatch_archive_is_usable == 0
@@ -73,13 +80,13 @@ groups:
       - alert: RedlatchCertificateExpires
         expr: redlatch_tls_certificate_expiry_milliseconds / 1000 - time() < 30 * 86400
         annotations:
-          runbook_url: https://github.com/redlatch/redlatch/blob/main/docs/runbook/expired-certificate.md
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/expired-certificate.md
           summary: "The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
             Issue a new one for the same key and reload the process. After the expiry only REDs still get through.
       - alert: RedlatchCertificateReloadRefused
         expr: increase(redlatch_tls_certificate_reloads_total{result="refused"}[1h]) > 0
         annotations:
-          runbook_url: https://github.com/redlatch/redlatch/blob/main/docs/runbook/expired-certificate.md
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/expired-certificate.md
           summary: "{{ $labels.instance }} has refused a new TLS certificate and still uses the old one"
           description: "Its /readyz says why."
