@@ -23,7 +23,7 @@ use thiserror::Error;
 
 use crate::checkpoint::{Origin, Stage};
 use crate::codec::Canonical;
-use crate::event::Event;
+use crate::event::{Event, GovernanceChange};
 use crate::ids::RosterEpoch;
 use crate::in_force::{NotApplied, RootInForce};
 use crate::policy::{Policy, PolicyError, RequiredSigners};
@@ -151,23 +151,26 @@ impl TrustedRoster {
         required_signers: RequiredSigners,
     ) -> Result<TrustedRoster, BadLink> {
         let event = Event::from_canonical(&link.leaf).map_err(|_| BadLink::NotARosterChange)?;
-        match event {
-            Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
+        match event.governance_change().ok_or(BadLink::NotARosterChange)? {
+            GovernanceChange::Roster(roster) => {
                 verify_for(link, &self.policy, required_signers)?;
-                self.follow_change(*roster)
+                self.follow_change(roster.clone())
             }
-            Event::RootActed(act, _, envelope) => {
-                self.root.check(&act, &envelope).map_err(|why| match why {
+            GovernanceChange::RootAct(act, envelope) => {
+                self.root.check(act, envelope).map_err(|why| match why {
                     NotApplied::OutOfOrder => BadLink::NotTheNextAct,
                     NotApplied::NotByTheRoot | NotApplied::OtherPins => BadLink::NotTheRoot,
                 })?;
-                let root = self.root.after(&act);
+                let root = self.root.after(act);
                 let origin = self.origin_after(act.recovery_optional.as_ref())?;
-                let next = TrustedRoster::of_roster(origin, act.roster, root)?;
+                let next = TrustedRoster::of_roster(origin, act.roster.clone(), root)?;
                 verify_for(link, &next.policy, required_signers)?;
                 Ok(next)
             }
-            _ => Err(BadLink::NotARosterChange),
+            GovernanceChange::Constitution(_)
+            | GovernanceChange::KeyActivated(..)
+            | GovernanceChange::KeyVoided(_)
+            | GovernanceChange::Epoch(_) => Err(BadLink::NotARosterChange),
         }
     }
 

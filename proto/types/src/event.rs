@@ -397,6 +397,38 @@ impl Authorized {
     }
 }
 
+/// How nodes and witnesses treat an event when they sign a head.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SigningClass {
+    /// It permits something.
+    Positive,
+    /// A party may do more after it, or is trusted more.
+    WidensTrust,
+    /// It belongs to a stop.
+    Stop,
+    /// It only records something.
+    Record,
+    /// It only records something, and no party waits for its receipt.
+    WithoutHead,
+}
+
+/// A change of the governance that processes outside the cluster follow.
+#[derive(Clone, Copy)]
+pub(crate) enum GovernanceChange<'a> {
+    /// This roster is in force.
+    Roster(&'a RosterV1),
+    /// This constitution is in force.
+    Constitution(&'a ConstitutionV1),
+    /// The quorum has this key, with the digest of its public key package.
+    KeyActivated(KeyEpoch, PublicKey, Digest),
+    /// The quorum's key of this epoch is void.
+    KeyVoided(KeyEpoch),
+    /// This autonomy epoch is in force.
+    Epoch(AutonomyEpoch),
+    /// The offline root signed this act.
+    RootAct(&'a RootActV1, &'a Envelope),
+}
+
 impl Event {
     /// A short, stable name for lists and logs.
     pub fn word(&self) -> &'static str {
@@ -452,24 +484,13 @@ impl Event {
 
     /// Whether the nodes sign a head after the entry that contains this event.
     pub fn needs_head(&self) -> bool {
-        !matches!(
-            self,
-            Event::Withdrawn(..) | Event::Aborted(..) | Event::Refused(..) | Event::RedChained(..)
-        )
+        self.signing_class() != SigningClass::WithoutHead
     }
 
     /// Whether the event is positive. A node that holds a RED which is not latched yet does not
     /// cosign a positive event.
     pub fn is_positive_marker(&self) -> bool {
-        match self {
-            Event::Committed(..)
-            | Event::QuorumKeyActivated(..)
-            | Event::EffectClaimed(..)
-            | Event::Activated(..)
-            | Event::FeatureLevelRaised(..) => true,
-            Event::Mission(event) => event.change.is_positive(),
-            _ => false,
-        }
+        self.signing_class() == SigningClass::Positive
     }
 
     /// Whether a receipt of this event needs the witnesses' cosignatures. Nodes alone cannot prove
@@ -480,54 +501,147 @@ impl Event {
 
     /// Whether a party may do more after this event, or is trusted more.
     pub fn widens_trust(&self) -> bool {
-        match self {
-            // Enrolling widens trust. Revoking does not.
-            Event::SubjectChanged(subject) => subject.revoked_at_optional.is_none(),
-            Event::HumanKeyChanged(key) => key.revoked_at_optional.is_none(),
-            Event::GrantGiven(..)
-            | Event::GroundsReset(..)
-            | Event::RosterChanged(..)
-            | Event::NodeRejoined(..)
-            | Event::ConstitutionAmended(..) => true,
-            _ => false,
-        }
-    }
-
-    /// The roster that this event puts into force, if any.
-    pub fn roster(&self) -> Option<&RosterV1> {
-        match self {
-            Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => Some(roster),
-            Event::RootActed(act, _, _) => Some(&act.roster),
-            _ => None,
-        }
-    }
-
-    /// The recovery that begins a new history with this event, if any.
-    pub fn recovery(&self) -> Option<&RecoveryV1> {
-        match self {
-            Event::RootActed(act, _, _) => act.recovery_optional.as_ref(),
-            _ => None,
-        }
+        self.signing_class() == SigningClass::WidensTrust
     }
 
     /// Whether the event belongs to a stop. Nodes always cosign a head over such an event, even
     /// while they hold a RED.
     pub fn is_stop(&self) -> bool {
-        matches!(
-            self,
+        self.signing_class() == SigningClass::Stop
+    }
+
+    fn signing_class(&self) -> SigningClass {
+        match self {
+            Event::Committed(..)
+            | Event::QuorumKeyActivated(..)
+            | Event::EffectClaimed(..)
+            | Event::Activated(..)
+            | Event::FeatureLevelRaised(..) => SigningClass::Positive,
+            Event::Mission(event) if event.change.is_positive() => SigningClass::Positive,
+            // Enrolling widens trust. Revoking does not.
+            Event::SubjectChanged(it) if it.revoked_at_optional.is_none() => {
+                SigningClass::WidensTrust
+            }
+            Event::HumanKeyChanged(it) if it.revoked_at_optional.is_none() => {
+                SigningClass::WidensTrust
+            }
+            Event::GrantGiven(..)
+            | Event::GroundsReset(..)
+            | Event::RosterChanged(..)
+            | Event::NodeRejoined(..)
+            | Event::ConstitutionAmended(..) => SigningClass::WidensTrust,
             Event::RedLatched(..)
-                | Event::GrantRevoked(..)
-                | Event::GrantDemoted(..)
-                | Event::SafetyIntentStored(..)
-                | Event::SafetyPrepared(..)
-                | Event::LatchCommitting(..)
-                | Event::SafetyCommitted(..)
-                | Event::EpochPublished(..)
-                | Event::SafetyTerminal(..)
-                | Event::OutboxAcknowledged(..)
-                | Event::RootActed(..)
-                | Event::RollbackOrdered(..)
-        )
+            | Event::GrantRevoked(..)
+            | Event::GrantDemoted(..)
+            | Event::SafetyIntentStored(..)
+            | Event::SafetyPrepared(..)
+            | Event::LatchCommitting(..)
+            | Event::SafetyCommitted(..)
+            | Event::EpochPublished(..)
+            | Event::SafetyTerminal(..)
+            | Event::OutboxAcknowledged(..)
+            | Event::RootActed(..)
+            | Event::RollbackOrdered(..) => SigningClass::Stop,
+            Event::Withdrawn(..)
+            | Event::Aborted(..)
+            | Event::Refused(..)
+            | Event::RedChained(..) => SigningClass::WithoutHead,
+            Event::Bootstrapped(..)
+            | Event::Ticked(..)
+            | Event::Frozen(..)
+            | Event::Authorized(..)
+            | Event::Prepared(..)
+            | Event::EffectReported(..)
+            | Event::EffectWithheld(..)
+            | Event::StateRoot(..)
+            | Event::ChallengeIssued(..)
+            | Event::SubjectChanged(..)
+            | Event::HumanKeyChanged(..)
+            | Event::QuorumKeyVoided(..)
+            | Event::EffectResolved(..)
+            | Event::StopPathProven(..)
+            | Event::BootCounted(..)
+            | Event::ApprovalRecorded(..)
+            | Event::DeclineRecorded(..)
+            | Event::Declined(..)
+            | Event::Mission(..)
+            | Event::MissionsRecorded(..) => SigningClass::Record,
+        }
+    }
+
+    /// The roster that this event puts into force, if any.
+    pub fn roster(&self) -> Option<&RosterV1> {
+        match self.governance_change()? {
+            GovernanceChange::Roster(roster) => Some(roster),
+            GovernanceChange::RootAct(act, _) => Some(&act.roster),
+            GovernanceChange::Constitution(_)
+            | GovernanceChange::KeyActivated(..)
+            | GovernanceChange::KeyVoided(_)
+            | GovernanceChange::Epoch(_) => None,
+        }
+    }
+
+    /// The recovery that begins a new history with this event, if any.
+    pub fn recovery(&self) -> Option<&RecoveryV1> {
+        let GovernanceChange::RootAct(act, _) = self.governance_change()? else {
+            return None;
+        };
+        act.recovery_optional.as_ref()
+    }
+
+    /// What the event changes for processes outside the cluster, if anything.
+    pub(crate) fn governance_change(&self) -> Option<GovernanceChange<'_>> {
+        Some(match self {
+            Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
+                GovernanceChange::Roster(roster)
+            }
+            Event::ConstitutionAmended(it) => GovernanceChange::Constitution(it),
+            Event::QuorumKeyActivated(epoch, key, package, _) => {
+                GovernanceChange::KeyActivated(*epoch, *key, *package)
+            }
+            Event::QuorumKeyVoided(epoch) => GovernanceChange::KeyVoided(*epoch),
+            Event::EpochPublished(epoch) => GovernanceChange::Epoch(epoch.autonomy_epoch),
+            Event::RootActed(act, _, envelope) => GovernanceChange::RootAct(act, envelope),
+            Event::Bootstrapped(..)
+            | Event::Ticked(..)
+            | Event::Frozen(..)
+            | Event::Authorized(..)
+            | Event::Prepared(..)
+            | Event::Committed(..)
+            | Event::Aborted(..)
+            | Event::Withdrawn(..)
+            | Event::EffectClaimed(..)
+            | Event::EffectReported(..)
+            | Event::EffectWithheld(..)
+            | Event::RedLatched(..)
+            | Event::RedChained(..)
+            | Event::GrantRevoked(..)
+            | Event::GrantDemoted(..)
+            | Event::SafetyIntentStored(..)
+            | Event::SafetyPrepared(..)
+            | Event::LatchCommitting(..)
+            | Event::SafetyCommitted(..)
+            | Event::SafetyTerminal(..)
+            | Event::OutboxAcknowledged(..)
+            | Event::Refused(..)
+            | Event::StateRoot(..)
+            | Event::ChallengeIssued(..)
+            | Event::Activated(..)
+            | Event::GrantGiven(..)
+            | Event::SubjectChanged(..)
+            | Event::HumanKeyChanged(..)
+            | Event::GroundsReset(..)
+            | Event::FeatureLevelRaised(..)
+            | Event::EffectResolved(..)
+            | Event::StopPathProven(..)
+            | Event::RollbackOrdered(..)
+            | Event::BootCounted(..)
+            | Event::ApprovalRecorded(..)
+            | Event::DeclineRecorded(..)
+            | Event::Declined(..)
+            | Event::Mission(..)
+            | Event::MissionsRecorded(..) => return None,
+        })
     }
 }
 

@@ -23,7 +23,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::bytes::{Digest, PublicKey};
-use crate::event::Event;
+use crate::event::{Event, GovernanceChange};
 use crate::ids::{AutonomyEpoch, KeyEpoch, RosterEpoch};
 use crate::proven::ProvenEvent;
 use crate::records::{ConstitutionV1, GenesisV1, RecoveryV1, RootActV1, RosterV1, SafetyKernelV1};
@@ -144,24 +144,13 @@ impl InForceV1 {
 
     /// Whether an event changes the governance in force, so that every follower must apply it.
     pub fn is_changed_by(event: &Event) -> bool {
-        matches!(
-            event,
-            Event::RosterChanged(_)
-                | Event::NodeRejoined(..)
-                | Event::ConstitutionAmended(_)
-                | Event::QuorumKeyActivated(..)
-                | Event::QuorumKeyVoided(_)
-                | Event::EpochPublished(_)
-                | Event::RootActed(..)
-        )
+        event.governance_change().is_some()
     }
 
     /// Whether this leaf was applied before, or is older than what was applied.
     pub fn has_applied(&self, event: &Event, position: u64) -> bool {
-        match event {
-            Event::EpochPublished(_) => position < self.epoch_next,
-            _ => position < self.next,
-        }
+        let is_epoch = matches!(event.governance_change(), Some(GovernanceChange::Epoch(_)));
+        position < if is_epoch { self.epoch_next } else { self.next }
     }
 
     /// Applies a proven event.
@@ -177,47 +166,43 @@ impl InForceV1 {
         if self.has_applied(event, position) {
             return Ok(Applied::Nothing);
         }
-        if let Event::EpochPublished(epoch) = event {
-            // The autonomy epoch only rises, so it is accepted in any order. A stop must not wait
-            // for a missing event.
-            self.set_published_epoch(epoch.autonomy_epoch, position);
-            return Ok(Applied::Terms);
-        }
-        let applied = match event {
-            Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
-                self.apply_roster(roster)?
+        let Some(change) = event.governance_change() else {
+            return Ok(Applied::Nothing);
+        };
+        let applied = match change {
+            GovernanceChange::Epoch(epoch) => {
+                // The autonomy epoch only rises, so it is accepted in any order. A stop must not
+                // wait for a missing event.
+                self.set_published_epoch(epoch, position);
+                return Ok(Applied::Terms);
             }
-            Event::ConstitutionAmended(constitution) => {
+            GovernanceChange::Roster(roster) => self.apply_roster(roster)?,
+            GovernanceChange::Constitution(constitution) => {
                 if constitution.previous_constitution_digest != self.constitution.digest() {
                     return Err(NotApplied::OutOfOrder);
                 }
-                self.constitution = (**constitution).clone();
+                self.constitution = constitution.clone();
                 Applied::Terms
             }
-            Event::QuorumKeyActivated(epoch, group_key, digest, _) => {
-                if self
-                    .quorum_key
-                    .as_ref()
-                    .is_some_and(|it| it.epoch >= *epoch)
-                {
+            GovernanceChange::KeyActivated(epoch, group_key, public_key_package_digest) => {
+                if self.quorum_key.as_ref().is_some_and(|it| it.epoch >= epoch) {
                     return Err(NotApplied::OutOfOrder);
                 }
-                self.last_key_epoch = self.last_key_epoch.max(*epoch);
+                self.last_key_epoch = self.last_key_epoch.max(epoch);
                 self.quorum_key = Some(ActiveKeyV1 {
-                    epoch: *epoch,
-                    group_key: *group_key,
-                    public_key_package_digest: *digest,
+                    epoch,
+                    group_key,
+                    public_key_package_digest,
                 });
                 Applied::Terms
             }
-            Event::QuorumKeyVoided(epoch) => {
+            GovernanceChange::KeyVoided(epoch) => {
                 // The event names the epoch, so a key whose activation was missed still counts.
-                self.last_key_epoch = self.last_key_epoch.max(*epoch);
+                self.last_key_epoch = self.last_key_epoch.max(epoch);
                 self.quorum_key = None;
                 Applied::Terms
             }
-            Event::RootActed(act, _, envelope) => self.apply_root_act(act, envelope)?,
-            _ => return Ok(Applied::Nothing),
+            GovernanceChange::RootAct(act, envelope) => self.apply_root_act(act, envelope)?,
         };
         self.next = position.saturating_add(1);
         // If a later epoch was published, it already includes this act.

@@ -29,6 +29,8 @@ pub const CHALLENGE_TTL_MS: u64 = HOUR_MS;
 pub const CHALLENGES_PER_INTENT_MAX: usize = 16;
 /// Approvals that the journal records for one intent. It records as many declines.
 pub const APPROVALS_PER_INTENT_MAX: usize = 16;
+// A replay admits all recorded approvals of a decision as one command, which has the other limit.
+const _: () = assert!(APPROVALS_PER_INTENT_MAX <= CHALLENGES_PER_INTENT_MAX);
 /// Enrolled keys of persons, including revoked ones.
 pub const HUMAN_KEYS_MAX: usize = 4_096;
 /// Bytes of a WebAuthn credential id (WebAuthn §5.8.3).

@@ -32,11 +32,10 @@ pub enum NotProven {
 /// nodes are enough. Everything else, including events that this build cannot read, needs the
 /// policy's quorum. [`ProvenEvent::of`] accepts some of these events from the nodes alone.
 pub fn required_signers(event: Option<&Event>) -> RequiredSigners {
-    match event {
-        Some(event) if event.is_stop() || matches!(event, Event::Frozen(..)) => {
-            RequiredSigners::Nodes
-        }
-        _ => RequiredSigners::Quorum,
+    if event.is_some_and(|it| it.is_stop() || matches!(it, Event::Frozen(..))) {
+        RequiredSigners::Nodes
+    } else {
+        RequiredSigners::Quorum
     }
 }
 

@@ -36,6 +36,14 @@
 //! evaluate candidates, does not verify receipts, and does not know who is connected.
 
 #![forbid(unsafe_code)]
+// A catch-all arm would silently accept a new kind of event or command.
+#![cfg_attr(
+    not(test),
+    deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )
+)]
 
 pub mod ceremony;
 pub mod coordinator;

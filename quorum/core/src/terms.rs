@@ -238,14 +238,14 @@ impl FreezeProof {
     /// # Errors
     /// [`NotAFreeze`] if the leaf is not a canonical `Frozen` event.
     pub fn of_verified_leaf(leaf: &[u8]) -> Result<FreezeProof, NotAFreeze> {
-        match Event::from_canonical(leaf) {
-            Ok(Event::Frozen(digest, state_time, intent, _)) => Ok(FreezeProof {
-                intent_digest: digest,
-                canonicalization_version: intent.intent_canonicalization_version,
-                state_time,
-            }),
-            _ => Err(NotAFreeze),
-        }
+        let Ok(Event::Frozen(digest, state_time, intent, _)) = Event::from_canonical(leaf) else {
+            return Err(NotAFreeze);
+        };
+        Ok(FreezeProof {
+            intent_digest: digest,
+            canonicalization_version: intent.intent_canonicalization_version,
+            state_time,
+        })
     }
 
     /// The intent.

@@ -289,26 +289,48 @@ pub struct RedEntry {
 impl Command {
     /// The persons' approvals that the command brings for its decision.
     pub fn approvals(&self) -> &[SignedApproval] {
-        match self {
-            Command::AuthorizeHuman(authorization) => &authorization.approvals,
-            _ => &[],
-        }
+        let Command::AuthorizeHuman(authorization) = self else {
+            return &[];
+        };
+        &authorization.approvals
     }
 
     /// Whether the command is positive. `decide` passes every positive command through `fence()`.
     pub fn is_positive(&self) -> bool {
-        matches!(
-            self,
+        match self {
             Command::ActivateQuorumKey(..)
-                | Command::Authorize(..)
-                | Command::AuthorizeHuman(..)
-                | Command::AuthorizePolicy(..)
-                | Command::Prepare(..)
-                | Command::Commit(..)
-                | Command::ClaimEffect(..)
-                | Command::Activate(..)
-                | Command::RaiseFeatureLevel(..)
-        )
+            | Command::Authorize(..)
+            | Command::AuthorizeHuman(..)
+            | Command::AuthorizePolicy(..)
+            | Command::Prepare(..)
+            | Command::Commit(..)
+            | Command::ClaimEffect(..)
+            | Command::Activate(..)
+            | Command::RaiseFeatureLevel(..) => true,
+            Command::Bootstrap(..)
+            | Command::Tick(..)
+            | Command::FreezeIntent(..)
+            | Command::Abort(..)
+            | Command::Withdraw(..)
+            | Command::ReportOutcome(..)
+            | Command::LatchRed(..)
+            | Command::StoreSafetyIntent(..)
+            | Command::PrepareSafety(..)
+            | Command::ClaimSafety(..)
+            | Command::FinishSafety(..)
+            | Command::AcknowledgeOutbox(..)
+            | Command::Checkpoint
+            | Command::OpenChallenge(..)
+            | Command::RootAct(..)
+            | Command::Rejoin(..)
+            | Command::ProveStopPath(..)
+            | Command::CountBoot(..)
+            | Command::RecordApproval(..)
+            | Command::RecordDecline(..)
+            | Command::Mission(..)
+            | Command::VerifyMission(..)
+            | Command::AnswerMission(..) => false,
+        }
     }
 
     /// The client's envelope, if a client signed the command. A refusal is audited under this
@@ -319,7 +341,34 @@ impl Command {
             Command::Withdraw(c) => Some(&c.envelope),
             Command::OpenChallenge(c) => Some(&c.envelope),
             Command::Mission(c) => Some(&c.envelope),
-            _ => None,
+            Command::Bootstrap(..)
+            | Command::Tick(..)
+            | Command::ActivateQuorumKey(..)
+            | Command::Authorize(..)
+            | Command::Prepare(..)
+            | Command::Commit(..)
+            | Command::Abort(..)
+            | Command::ClaimEffect(..)
+            | Command::ReportOutcome(..)
+            | Command::LatchRed(..)
+            | Command::StoreSafetyIntent(..)
+            | Command::PrepareSafety(..)
+            | Command::ClaimSafety(..)
+            | Command::FinishSafety(..)
+            | Command::AcknowledgeOutbox(..)
+            | Command::Checkpoint
+            | Command::AuthorizeHuman(..)
+            | Command::AuthorizePolicy(..)
+            | Command::Activate(..)
+            | Command::RootAct(..)
+            | Command::RaiseFeatureLevel(..)
+            | Command::Rejoin(..)
+            | Command::ProveStopPath(..)
+            | Command::CountBoot(..)
+            | Command::RecordApproval(..)
+            | Command::RecordDecline(..)
+            | Command::VerifyMission(..)
+            | Command::AnswerMission(..) => None,
         }
     }
 }

@@ -3,16 +3,18 @@
 //! It skips records that an event names and the state does not have. So even a replay of damaged
 //! leaves ends in some state and never in a panic.
 
-use redlatch_types::event::{Accepted, Basis, ChainPlace, Event, Ground, Origination};
+use redlatch_types::event::{Accepted, Authorized, Basis, ChainPlace, Event, Ground, Origination};
 use redlatch_types::limits::{COMPENSATION_WINDOW_MS, MISSION_LEVEL};
 use redlatch_types::records::{
-    AutonomyEpochV1, BootClaimV1, GenesisV1, HumanApprovalV1, HumanKeyV1, Mode, OutcomeKind,
-    RecoveryV1, RedLatchReceiptV1, RootActV1, SafetyState, Text,
+    AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, GenesisV1,
+    HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1,
+    RedLatchReceiptV1, RollbackOrderV1, RootActV1, SafetyActionIntentV1, SafetyState,
+    SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
-    AutonomyEpoch, Bytes, Digest, Envelope, GroundNumber, HumanKeyId, IntentDigest, KeyEpoch,
-    LatchNumber, MarkerNumber, MissionNumber, OutboxEpoch, PublicKey, SubjectId, TickNumber,
-    TransactionId,
+    AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, GroundNumber, HumanKeyId,
+    IntentDigest, KeyEpoch, LatchNumber, MarkerNumber, MissionNumber, OutboxEpoch, PublicKey,
+    SubjectId, TickNumber, TransactionId,
 };
 
 use crate::authority::{
@@ -27,190 +29,220 @@ pub fn evolve(state: &mut Authority, event: &Event) {
     intent_index::refresh(state);
     match event {
         Event::Bootstrapped(genesis, _) => genesis_accepted(state, genesis),
-        Event::Ticked(number, time, _) => {
-            state.clock = Clock {
-                tick: *number,
-                state_time: *time,
-            };
-            state.audits.clear();
-            drop_expired_records(state);
-        }
-        Event::QuorumKeyActivated(epoch, key, package, _) => {
-            if let Some(governance) = &mut state.governance {
-                governance.epoch.quorum_key_epoch = *epoch;
-                governance.last_key_epoch = *epoch;
-                governance.quorum_key = Some(QuorumKey {
-                    epoch: *epoch,
-                    group_key: *key,
-                    public_key_package_digest: *package,
-                });
-            }
-        }
-        Event::Frozen(digest, _, intent, origin) => {
-            store_first_outcome(state, origin, Accepted::Frozen(*digest));
-            // The freeze is a step of its own. No decision may be in the same entry.
-            state.stepped.insert(*digest);
-            state.intents.insert(
-                *digest,
-                Intent {
-                    intent: (**intent).clone(),
-                    frozen_at: state.clock.state_time,
-                    stage: IntentStage::Frozen,
-                },
-            );
-            intent_index::update(state, digest);
-            mission::intent_frozen(state, digest);
-        }
-        Event::Mission(_) | Event::MissionsRecorded(..) => mission::evolve(state, event),
-        Event::Withdrawn(digest, origin) => {
-            store_first_outcome(state, origin, Accepted::Withdrawn(*digest));
-            end_intent(state, digest);
-        }
-        Event::Refused(subject, ..) => {
-            *state.audits.entry(subject.clone()).or_default() += 1;
-        }
-        Event::ChallengeIssued(id, challenge, origin) => {
-            store_first_outcome(state, origin, Accepted::ChallengeIssued(*id));
-            state.challenges.insert(*id, (**challenge).clone());
-        }
-        Event::ApprovalRecorded(intent, person, approval) => {
-            answer_recorded(state, *intent, person, approval, None);
-        }
-        Event::DeclineRecorded(intent, person, decline) => {
-            let reason = Some(decline.reason.clone());
-            answer_recorded(state, *intent, person, &decline.assertion, reason);
-        }
+        Event::Ticked(number, time, _) => ticked(state, *number, *time),
+        Event::Frozen(digest, _, intent, origin) => frozen(state, digest, intent, origin),
+        Event::Withdrawn(digest, origin) => withdrawn(state, digest, origin),
+        Event::Refused(subject, ..) => *state.audits.entry(subject.clone()).or_default() += 1,
+        Event::StateRoot(_) => {}
+        Event::Mission(event) => mission::changed(state, event),
+        Event::MissionsRecorded(count, origin) => mission::records_confirmed(state, *count, origin),
+        // Answers of persons.
+        Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
+        Event::ApprovalRecorded(intent, by, it) => answer_recorded(state, *intent, by, it, None),
+        Event::DeclineRecorded(intent, by, it) => decline_recorded(state, *intent, by, it),
         Event::Declined(intent, ..) => end_intent(state, intent),
-        Event::Authorized(_)
-        | Event::Prepared(..)
-        | Event::Committed(_)
-        | Event::Aborted(..)
-        | Event::EffectClaimed(..)
-        | Event::EffectReported(..)
-        | Event::EffectResolved(..)
-        | Event::EffectWithheld(..)
-        | Event::Activated(..) => apply_positive(state, event),
-        _ => apply_stop(state, event),
-    }
-}
-
-/// Events of positive transactions.
-fn apply_positive(state: &mut Authority, event: &Event) {
-    match event {
-        Event::Authorized(body) => {
-            let digest = body.decision.binding.intent_digest;
-            state.stepped.insert(digest);
-            if let Basis::Human(_, approvals) = &body.basis {
-                use_up_approvals(state, &digest, approvals);
-            }
-            if let Some(intent) = state.intents.get_mut(&digest) {
-                intent.stage = IntentStage::Authorized(Box::new(Permit {
-                    decision: body.decision.clone(),
-                    capability: body.capability.clone(),
-                    verdict_expires_at: body.verdict_expires_at,
-                }));
-            }
-            intent_index::update(state, &digest);
-        }
+        // Positive transactions.
+        Event::Authorized(body) => authorized(state, body),
         Event::Prepared(id, transaction) => transaction_prepared(state, id, transaction),
-        Event::Committed(marker) => {
-            state.issued.marker = marker.marker;
-            state.stepped.insert(marker.intent_digest);
-            let Some(transaction) = state.transactions.get_mut(&marker.transaction_id) else {
-                return;
-            };
-            transaction.stage = TransactionStage::Committed(marker.clone(), EffectStage::Unclaimed);
-            let grant = transaction.transaction.applicable_grant_id;
-            if let Some(governance) = &mut state.governance
-                && let Some(grant) = grant.and_then(|id| governance.grants.get_mut(&id))
-            {
-                grant.committed += 1;
-            }
-            intent_index::update(state, &marker.intent_digest);
-        }
-        // The intent's challenges were released when it was decided.
-        Event::Aborted(id, intent, _) => {
-            release(state, id);
-            state.transactions.remove(id);
-            state.intents.remove(intent);
-            intent_index::update(state, intent);
-        }
-        Event::EffectClaimed(id, _, key, claim) => {
-            if let Some(intent) = set_effect(state, id, EffectStage::Claimed(claim.digest(), *key))
-            {
-                state.stepped.insert(intent);
-            }
-        }
+        Event::Committed(marker) => committed(state, marker),
+        Event::Aborted(id, intent, _) => aborted(state, id, intent),
+        Event::EffectClaimed(id, _, key, claim) => effect_claimed(state, id, claim, *key),
         Event::EffectReported(id, outcome, head, _) | Event::EffectResolved(id, outcome, head) => {
-            if state.rollbacks.contains_key(id) {
-                rolled_back(state, id, *outcome, head);
-            } else {
-                effect_reported(state, id, *outcome, head);
-            }
+            outcome_recorded(state, id, *outcome, head);
         }
+        Event::EffectWithheld(id, _) => effect_withheld(state, id),
         Event::Activated(id, ..) => change_activated(state, id),
-        Event::EffectWithheld(id, _) => {
-            let now = state.clock.state_time;
-            set_effect(state, id, EffectStage::Withheld(now));
-            release(state, id);
-        }
-        _ => {}
-    }
-}
-
-/// Events of the stop path.
-fn apply_stop(state: &mut Authority, event: &Event) {
-    match event {
+        // The stop path.
         Event::RedLatched(receipt, place, ground, envelope) => {
             record_chain_position(&mut state.outbox, receipt, *place, envelope);
             latched(state, receipt, ground);
         }
-        Event::RedChained(number, root) => {
-            state.outbox.number = *number;
-            state.outbox.root = Some(*root);
-            state.outbox.early.remove(number);
-        }
-        Event::SafetyIntentStored(attempt) => {
-            let stored_at = state.clock.state_time;
-            if let Some(latch) = state.latches.get_mut(&attempt.latch_epoch) {
-                latch.attempt = Some(Attempt {
-                    intent: (**attempt).clone(),
-                    stored_at,
-                    prepared: None,
-                });
-            }
-        }
-        Event::SafetyPrepared(id, capability, _) => {
-            let latch = state.latches.get_mut(&capability.latch_epoch);
-            if let Some(attempt) = latch.and_then(|l| l.attempt.as_mut()) {
-                attempt.prepared = Some(*id);
-            }
-        }
-        Event::LatchCommitting(number, id) => {
-            if let Some(latch) = state.latches.get_mut(number) {
-                latch.state = LatchState::Committing(*id);
-            }
-        }
-        Event::SafetyTerminal(number, id) => {
-            // A replaced sentinel sends no acknowledgement, so its latch ends here.
-            if *number <= state.outbox.begins_after {
-                state.latches.remove(number);
-            } else if let Some(latch) = state.latches.get_mut(number) {
-                latch.state = LatchState::Terminal(*id);
-            }
-        }
+        Event::RedChained(number, root) => chained(&mut state.outbox, *number, *root),
+        Event::SafetyIntentStored(attempt) => attempt_stored(state, attempt),
+        Event::SafetyPrepared(id, it, _) => attempt_prepared(state, it.latch_epoch, *id),
+        Event::LatchCommitting(number, id) => latch_claimed(state, *number, *id),
         Event::SafetyCommitted(marker) => state.issued.marker = marker.marker,
-        Event::RollbackOrdered(order) => {
-            let ordered = Rollback {
-                order: (**order).clone(),
-                answer: None,
-            };
-            state.rollbacks.insert(order.transaction_id, ordered);
+        Event::RollbackOrdered(order) => rollback_ordered(state, order),
+        Event::SafetyTerminal(number, id) => stop_finished(state, *number, *id),
+        Event::OutboxAcknowledged(number, _) => _ = state.latches.remove(number),
+        Event::StopPathProven(as_of, ..) => state.stop_path_proven_at = *as_of,
+        Event::GroundsReset(grounds) => grounds_reset(state, grounds),
+        // Parties and rules.
+        Event::RootActed(act, Some(ground), _) => root_acted(state, act, ground),
+        Event::RootActed(act, None, _) => pins_added(state, act),
+        Event::BootCounted(claim, envelope) => boot_counted(state, claim, envelope.key),
+        Event::QuorumKeyActivated(epoch, key, it, _) => key_activated(state, *epoch, *key, *it),
+        // The epoch that is published in the same entry also says that there is no key.
+        Event::QuorumKeyVoided(_) => govern(state, |it| it.quorum_key = None),
+        Event::ConstitutionAmended(new) => govern(state, |it| it.constitution = (**new).clone()),
+        Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
+            govern(state, |it| it.roster = (**roster).clone());
         }
-        Event::OutboxAcknowledged(number, _) => {
-            state.latches.remove(number);
-        }
-        _ => apply_governance(state, event),
+        Event::FeatureLevelRaised(level, _) => govern(state, |it| it.feature_level = *level),
+        Event::EpochPublished(epoch) => govern(state, |it| it.epoch = (**epoch).clone()),
+        Event::SubjectChanged(subject) => govern(state, |it| subject_changed(it, subject)),
+        Event::HumanKeyChanged(key) => govern(state, |it| human_key_changed(it, key)),
+        Event::GrantGiven(old, grant) => govern(state, |it| grant_given(it, *old, grant)),
+        Event::GrantDemoted(old, grant) => govern(state, |it| grant_given(it, Some(*old), grant)),
+        Event::GrantRevoked(id) => govern(state, |it| _ = it.grants.remove(id)),
+    }
+}
+
+fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
+    state.clock = Clock { tick, state_time };
+    state.audits.clear();
+    drop_expired_records(state);
+}
+
+fn frozen(
+    state: &mut Authority,
+    digest: &IntentDigest,
+    intent: &SovereignActionIntentV1,
+    origin: &Origination,
+) {
+    store_first_outcome(state, origin, Accepted::Frozen(*digest));
+    // The freeze is a step of its own. No decision may be in the same entry.
+    state.stepped.insert(*digest);
+    let live = Intent {
+        intent: intent.clone(),
+        frozen_at: state.clock.state_time,
+        stage: IntentStage::Frozen,
+    };
+    state.intents.insert(*digest, live);
+    intent_index::update(state, digest);
+    mission::intent_frozen(state, digest);
+}
+
+fn withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origination) {
+    store_first_outcome(state, origin, Accepted::Withdrawn(*digest));
+    end_intent(state, digest);
+}
+
+fn challenge_issued(
+    state: &mut Authority,
+    id: ChallengeId,
+    challenge: &OwnerChallengeV1,
+    origin: &Origination,
+) {
+    store_first_outcome(state, origin, Accepted::ChallengeIssued(id));
+    state.challenges.insert(id, challenge.clone());
+}
+
+fn decline_recorded(
+    state: &mut Authority,
+    intent: IntentDigest,
+    person: &SubjectId,
+    decline: &HumanDeclineV1,
+) {
+    let reason = Some(decline.reason.clone());
+    answer_recorded(state, intent, person, &decline.assertion, reason);
+}
+
+fn authorized(state: &mut Authority, body: &Authorized) {
+    let digest = body.decision.binding.intent_digest;
+    state.stepped.insert(digest);
+    if let Basis::Human(_, approvals) = &body.basis {
+        use_up_approvals(state, &digest, approvals);
+    }
+    if let Some(intent) = state.intents.get_mut(&digest) {
+        intent.stage = IntentStage::Authorized(Box::new(Permit {
+            decision: body.decision.clone(),
+            capability: body.capability.clone(),
+            verdict_expires_at: body.verdict_expires_at,
+        }));
+    }
+    intent_index::update(state, &digest);
+}
+
+fn committed(state: &mut Authority, marker: &CommitMarkerV1) {
+    state.issued.marker = marker.marker;
+    state.stepped.insert(marker.intent_digest);
+    let Some(transaction) = state.transactions.get_mut(&marker.transaction_id) else {
+        return;
+    };
+    let stored = Box::new(marker.clone());
+    transaction.stage = TransactionStage::Committed(stored, EffectStage::Unclaimed);
+    let grant = transaction.transaction.applicable_grant_id;
+    if let Some(governance) = &mut state.governance
+        && let Some(grant) = grant.and_then(|id| governance.grants.get_mut(&id))
+    {
+        grant.committed += 1;
+    }
+    intent_index::update(state, &marker.intent_digest);
+}
+
+/// Ends a prepared transaction. The intent's challenges were released when it was decided.
+fn aborted(state: &mut Authority, id: &TransactionId, intent: &IntentDigest) {
+    release(state, id);
+    state.transactions.remove(id);
+    state.intents.remove(intent);
+    intent_index::update(state, intent);
+}
+
+fn effect_claimed(state: &mut Authority, id: &TransactionId, claim: &Envelope, key: Digest) {
+    if let Some(intent) = set_effect(state, id, EffectStage::Claimed(claim.digest(), key)) {
+        state.stepped.insert(intent);
+    }
+}
+
+fn outcome_recorded(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, head: &Bytes) {
+    if state.rollbacks.contains_key(id) {
+        rolled_back(state, id, outcome, head);
+    } else {
+        effect_reported(state, id, outcome, head);
+    }
+}
+
+fn effect_withheld(state: &mut Authority, id: &TransactionId) {
+    let now = state.clock.state_time;
+    set_effect(state, id, EffectStage::Withheld(now));
+    release(state, id);
+}
+
+fn chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
+    outbox.number = number;
+    outbox.root = Some(root);
+    outbox.early.remove(&number);
+}
+
+fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntentV1) {
+    let stored_at = state.clock.state_time;
+    if let Some(latch) = state.latches.get_mut(&attempt.latch_epoch) {
+        latch.attempt = Some(Attempt {
+            intent: attempt.clone(),
+            stored_at,
+            prepared: None,
+        });
+    }
+}
+
+fn attempt_prepared(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+    let latch = state.latches.get_mut(&number);
+    if let Some(attempt) = latch.and_then(|l| l.attempt.as_mut()) {
+        attempt.prepared = Some(id);
+    }
+}
+
+fn latch_claimed(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+    if let Some(latch) = state.latches.get_mut(&number) {
+        latch.state = LatchState::Committing(id);
+    }
+}
+
+fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
+    let ordered = Rollback {
+        order: order.clone(),
+        answer: None,
+    };
+    state.rollbacks.insert(order.transaction_id, ordered);
+}
+
+fn stop_finished(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+    // A replaced sentinel sends no acknowledgement, so its latch ends here.
+    if number <= state.outbox.begins_after {
+        state.latches.remove(&number);
+    } else if let Some(latch) = state.latches.get_mut(&number) {
+        latch.state = LatchState::Terminal(id);
     }
 }
 
@@ -259,73 +291,47 @@ fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
     state.rollbacks = rollbacks;
 }
 
-/// Events that change who takes part and which rules are in force.
-fn apply_governance(state: &mut Authority, event: &Event) {
-    match event {
-        Event::RootActed(act, Some(ground), _) => root_acted(state, act, ground),
-        Event::RootActed(act, None, _) => pins_added(state, act),
-        Event::StopPathProven(as_of, ..) => state.stop_path_proven_at = *as_of,
-        Event::BootCounted(claim, envelope) => boot_counted(state, claim, envelope.key),
-        Event::GroundsReset(grounds) => grounds_reset(state, grounds),
-        _ => {}
+/// Changes the governance in force. Does nothing before the genesis.
+fn govern(state: &mut Authority, change: impl FnOnce(&mut Governance)) {
+    if let Some(governance) = &mut state.governance {
+        change(governance);
     }
-    let Some(governance) = &mut state.governance else {
-        return;
+}
+
+fn key_activated(state: &mut Authority, epoch: KeyEpoch, group_key: PublicKey, package: Digest) {
+    if let Some(governance) = &mut state.governance {
+        governance.epoch.quorum_key_epoch = epoch;
+        governance.last_key_epoch = epoch;
+        governance.quorum_key = Some(QuorumKey {
+            epoch,
+            group_key,
+            public_key_package_digest: package,
+        });
+    }
+}
+
+fn subject_changed(governance: &mut Governance, subject: &ClientIdentityV1) {
+    let id = subject.subject_id.clone();
+    governance.subjects.insert(id, subject.clone());
+}
+
+fn human_key_changed(governance: &mut Governance, key: &HumanKeyV1) {
+    let known = governance.human_keys.get(&key.id());
+    let stored = HumanKey {
+        key: key.clone(),
+        counter: known.map_or(key.counter, |stored| stored.counter),
     };
-    match event {
-        Event::ConstitutionAmended(constitution) => {
-            governance.constitution = (**constitution).clone();
-        }
-        Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
-            governance.roster = (**roster).clone();
-        }
-        Event::QuorumKeyVoided(_) => {
-            // The epoch that is published in the same entry also says that there is no key.
-            governance.quorum_key = None;
-        }
-        Event::FeatureLevelRaised(level, _) => governance.feature_level = *level,
-        Event::SubjectChanged(subject) => {
-            governance
-                .subjects
-                .insert(subject.subject_id.clone(), (**subject).clone());
-        }
-        Event::HumanKeyChanged(key) => {
-            let counter = governance
-                .human_keys
-                .get(&key.id())
-                .map_or(key.counter, |stored| stored.counter);
-            let stored = HumanKey {
-                key: (**key).clone(),
-                counter,
-            };
-            governance.human_keys.insert(key.id(), stored);
-        }
-        Event::GrantGiven(replaced, grant) => {
-            let committed = replaced
-                .and_then(|old| governance.grants.remove(&old))
-                .map_or(0, |stored| stored.committed);
-            let stored = Grant {
-                grant: (**grant).clone(),
-                committed,
-            };
-            governance.grants.insert(grant.id(), stored);
-        }
-        Event::EpochPublished(epoch) => governance.epoch = (**epoch).clone(),
-        Event::GrantRevoked(id) => {
-            governance.grants.remove(id);
-        }
-        Event::GrantDemoted(id, grant) => {
-            let committed = governance.grants.remove(id).map_or(0, |g| g.committed);
-            governance.grants.insert(
-                grant.id(),
-                Grant {
-                    grant: (**grant).clone(),
-                    committed,
-                },
-            );
-        }
-        _ => {}
-    }
+    governance.human_keys.insert(key.id(), stored);
+}
+
+/// Puts a grant into force. It takes over the spent budget of the grant that it replaces.
+fn grant_given(governance: &mut Governance, replaced: Option<GrantId>, grant: &AutonomyGrantV1) {
+    let replaced = replaced.and_then(|old| governance.grants.remove(&old));
+    let stored = Grant {
+        grant: grant.clone(),
+        committed: replaced.map_or(0, |stored| stored.committed),
+    };
+    governance.grants.insert(grant.id(), stored);
 }
 
 fn boot_counted(state: &mut Authority, claim: &BootClaimV1, key: PublicKey) {
@@ -576,7 +582,7 @@ fn transaction_prepared(
     };
     let verdict_expires_at = match &intent.stage {
         IntentStage::Authorized(permit) => permit.verdict_expires_at,
-        _ => transaction.expires_at,
+        IntentStage::Frozen | IntentStage::InTransaction(_) => transaction.expires_at,
     };
     intent.stage = IntentStage::InTransaction(*id);
     let resource = intent.intent.payload.resource();

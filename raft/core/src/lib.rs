@@ -23,6 +23,14 @@
 //! archive of finished records is outside, and `decide` never reads it.
 
 #![forbid(unsafe_code)]
+// A catch-all arm would silently accept a new kind of event or command.
+#![cfg_attr(
+    not(test),
+    deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )
+)]
 
 pub mod admit;
 pub mod authority;

@@ -20,11 +20,14 @@
 use std::collections::VecDeque;
 
 use redlatch_types::command::{Authorization, HumanAuthorization, PolicyAuthorization, RawCommand};
-use redlatch_types::event::{Authorized, Basis, Event};
+use redlatch_types::event::{Authorized, Basis, Event, Origination, StateRootV1};
 use redlatch_types::limits::AUDITS_PER_SUBJECT_AND_TICK_MAX;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::records::MissionBasis;
-use redlatch_types::{Canonical, Digest, NotCanonical, Refusal, SubjectId};
+use redlatch_types::{
+    Bytes, Canonical, Digest, Envelope, MarkerNumber, NotCanonical, OutboxEpoch, Refusal,
+    SubjectId, TransactionId,
+};
 use thiserror::Error;
 
 use crate::admit::{Command, open_command};
@@ -63,9 +66,28 @@ pub enum LeafFault {
 pub struct CheckedLeaf {
     event: Event,
     hash: Digest,
-    /// The command that the event answers. `None` if it follows from an earlier event or from the
-    /// state.
-    command: Option<Command>,
+    cause: Cause<Command>,
+}
+
+/// What leads to an event, unless an earlier event of the same command does.
+#[derive(Clone, Debug)]
+enum Cause<C> {
+    /// This command.
+    Command(C),
+    /// The state. The leaves do not contain a command for it.
+    State(Derived),
+    /// Nothing. The event only follows the first event of a command.
+    EarlierEvent,
+}
+
+/// An event that the replay compares with the state, because it has no command to decide.
+#[derive(Clone, Debug)]
+enum Derived {
+    StateRoot(EntryId),
+    MissionStep,
+    Refused(SubjectId),
+    RedChained(OutboxEpoch, Digest),
+    EffectWithheld(TransactionId, MarkerNumber),
 }
 
 impl CheckedLeaf {
@@ -75,9 +97,15 @@ impl CheckedLeaf {
     /// [`LeafFault::NotAnEvent`] or [`LeafFault::BadEvidence`].
     pub fn of(leaf: &[u8]) -> Result<CheckedLeaf, LeafFault> {
         let event = Event::from_canonical(leaf)?;
-        let command = command_of(&event).map(open_command).transpose();
+        let cause = match cause_of(&event) {
+            Cause::Command(raw) => {
+                Cause::Command(open_command(raw).map_err(LeafFault::BadEvidence)?)
+            }
+            Cause::State(derived) => Cause::State(derived),
+            Cause::EarlierEvent => Cause::EarlierEvent,
+        };
         Ok(CheckedLeaf {
-            command: command.map_err(LeafFault::BadEvidence)?,
+            cause,
             hash: leaf_hash(leaf),
             event,
         })
@@ -110,15 +138,12 @@ impl Replay {
     /// # Errors
     /// [`LeafFault`]. The replay cannot go on then.
     pub fn take(&mut self, leaf: CheckedLeaf) -> Result<Vec<(NodeIndex, Digest)>, LeafFault> {
-        let CheckedLeaf {
-            event,
-            hash,
-            command,
-        } = leaf;
+        let CheckedLeaf { event, hash, cause } = leaf;
         if self.expected.is_empty() {
-            let events = match command {
-                Some(command) => self.decide(command)?,
-                None => self.due(&event).into_iter().collect(),
+            let events = match cause {
+                Cause::Command(command) => self.decide(command)?,
+                Cause::State(derived) => self.due(derived, &event).into_iter().collect(),
+                Cause::EarlierEvent => Vec::new(),
             };
             self.expected.extend(events);
         }
@@ -175,20 +200,15 @@ impl Replay {
     }
 
     /// The event in place of `event` that follows from the state alone, if there is one.
-    fn due(&mut self, event: &Event) -> Option<Event> {
+    fn due(&mut self, derived: Derived, event: &Event) -> Option<Event> {
         let state = &mut self.state.authority;
-        let is_due = match event {
-            Event::StateRoot(root) => {
+        let is_due = match derived {
+            Derived::StateRoot(at) => {
                 state.stepped.clear();
-                let at = EntryId {
-                    term: root.term,
-                    leader: 0,
-                    index: root.index,
-                };
                 let digest = self.state.digest();
                 return Some(Event::StateRoot(self.state.state_root(at, digest)));
             }
-            Event::Mission(event) if event.basis == MissionBasis::Journal => {
+            Derived::MissionStep => {
                 let next = mission::due(state);
                 return next.or_else(|| {
                     // The step is the first one of another entry.
@@ -196,13 +216,12 @@ impl Replay {
                     mission::due(state)
                 });
             }
-            Event::Refused(subject, ..) => can_be_audited(state, subject),
-            Event::RedChained(number, root) => {
-                *number == state.outbox.number.next()
-                    && state.outbox.early.get(number) == Some(root)
+            Derived::Refused(subject) => can_be_audited(state, &subject),
+            Derived::RedChained(number, root) => {
+                number == state.outbox.number.next()
+                    && state.outbox.early.get(&number) == Some(&root)
             }
-            Event::EffectWithheld(id, marker) => claims::is_withheld(state, id, *marker),
-            _ => false,
+            Derived::EffectWithheld(id, marker) => claims::is_withheld(state, &id, marker),
         };
         is_due.then(|| event.clone())
     }
@@ -218,6 +237,19 @@ impl Replay {
     }
 }
 
+/// Decides all leaves of a journal again. Returns the state after them.
+///
+/// # Errors
+/// The position of the first bad leaf, and its fault.
+pub fn decide_again(leaves: &[Vec<u8>]) -> Result<State, (usize, LeafFault)> {
+    let mut replay = Replay::default();
+    for (position, leaf) in leaves.iter().enumerate() {
+        let taken = CheckedLeaf::of(leaf).and_then(|leaf| replay.take(leaf));
+        taken.map_err(|fault| (position, fault))?;
+    }
+    replay.finish().map_err(|fault| (leaves.len(), fault))
+}
+
 /// Whether the journal writes a line about another refused command of this subject.
 fn can_be_audited(state: &Authority, subject: &SubjectId) -> bool {
     let governance = state.governance.as_ref();
@@ -226,21 +258,17 @@ fn can_be_audited(state: &Authority, subject: &SubjectId) -> bool {
         && written < AUDITS_PER_SUBJECT_AND_TICK_MAX
 }
 
-/// The command that begins with this event. `None` if no command does.
-fn command_of(event: &Event) -> Option<RawCommand> {
-    Some(match event {
+/// The command that begins with this event, or its other cause.
+fn cause_of(event: &Event) -> Cause<RawCommand> {
+    Cause::Command(match event {
         Event::Bootstrapped(_, genesis) => RawCommand::Bootstrap(genesis.clone()),
         Event::Ticked(number, _, readings) => RawCommand::Tick(*number, readings.clone()),
         Event::QuorumKeyActivated(_, _, _, confirmations) => {
             RawCommand::ActivateQuorumKey(confirmations.clone())
         }
-        Event::Frozen(_, _, _, by) => {
-            RawCommand::FreezeIntent(by.envelope.clone(), by.payload.clone())
-        }
-        Event::Withdrawn(_, by) => RawCommand::Withdraw(by.envelope.clone(), by.payload.clone()),
-        Event::ChallengeIssued(_, _, by) => {
-            RawCommand::OpenChallenge(by.envelope.clone(), by.payload.clone())
-        }
+        Event::Frozen(_, _, _, by) => client_command(RawCommand::FreezeIntent, by),
+        Event::Withdrawn(_, by) => client_command(RawCommand::Withdraw, by),
+        Event::ChallengeIssued(_, _, by) => client_command(RawCommand::OpenChallenge, by),
         Event::Authorized(body) => authorization_of(body),
         Event::Prepared(_, it) => RawCommand::Prepare(it.binding.intent_digest, it.capability_id),
         Event::Committed(marker) => RawCommand::Commit(marker.transaction_id),
@@ -263,20 +291,52 @@ fn command_of(event: &Event) -> Option<RawCommand> {
         Event::BootCounted(_, claim) => RawCommand::CountBoot(claim.clone()),
         Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
-        Event::Mission(event) => return mission_command_of(&event.basis),
-        _ => return None,
+        Event::MissionsRecorded(_, by) => client_command(RawCommand::Mission, by),
+        Event::Mission(event) => return cause_of_mission_event(&event.basis),
+        Event::StateRoot(root) => return Cause::State(Derived::StateRoot(entry_of(root))),
+        Event::Refused(subject, ..) => return Cause::State(Derived::Refused(subject.clone())),
+        Event::RedChained(number, root) => {
+            return Cause::State(Derived::RedChained(*number, *root));
+        }
+        Event::EffectWithheld(id, marker) => {
+            return Cause::State(Derived::EffectWithheld(*id, *marker));
+        }
+        Event::GrantRevoked(..)
+        | Event::GrantDemoted(..)
+        | Event::SafetyCommitted(..)
+        | Event::EpochPublished(..)
+        | Event::RollbackOrdered(..)
+        | Event::ConstitutionAmended(..)
+        | Event::GrantGiven(..)
+        | Event::SubjectChanged(..)
+        | Event::HumanKeyChanged(..)
+        | Event::RosterChanged(..)
+        | Event::QuorumKeyVoided(..)
+        | Event::GroundsReset(..)
+        | Event::EffectResolved(..)
+        | Event::Declined(..) => return Cause::EarlierEvent,
     })
 }
 
-fn mission_command_of(basis: &MissionBasis) -> Option<RawCommand> {
-    match basis {
-        MissionBasis::Journal => None,
-        MissionBasis::Command(by) => {
-            let (envelope, payload) = (by.envelope.clone(), by.payload.clone());
-            Some(RawCommand::Mission(envelope, payload))
-        }
-        MissionBasis::Reading(reading) => Some(RawCommand::VerifyMission(reading.clone())),
-        MissionBasis::Answer(answer) => Some(RawCommand::AnswerMission(answer.clone())),
+fn cause_of_mission_event(basis: &MissionBasis) -> Cause<RawCommand> {
+    Cause::Command(match basis {
+        MissionBasis::Journal => return Cause::State(Derived::MissionStep),
+        MissionBasis::Command(by) => client_command(RawCommand::Mission, by),
+        MissionBasis::Reading(reading) => RawCommand::VerifyMission(reading.clone()),
+        MissionBasis::Answer(answer) => RawCommand::AnswerMission(answer.clone()),
+    })
+}
+
+fn client_command(kind: fn(Envelope, Bytes) -> RawCommand, by: &Origination) -> RawCommand {
+    kind(by.envelope.clone(), by.payload.clone())
+}
+
+/// The entry that a state root names. The leaf does not contain the leader.
+fn entry_of(root: &StateRootV1) -> EntryId {
+    EntryId {
+        term: root.term,
+        leader: 0,
+        index: root.index,
     }
 }
 

@@ -18,12 +18,7 @@ use redlatch_types::*;
 /// The first leaf of each kind, by its name.
 fn leaves() -> BTreeMap<&'static str, Vec<u8>> {
     let mut found = BTreeMap::new();
-    let mut with_mission = World::with_missions();
-    with_mission.start_mission(brief());
-    let draft = with_mission.propose_mission(brief());
-    with_mission.act(draft, MissionActV1::Cancel);
-    with_mission.confirm_records(1);
-    for world in [full_history(), governed_history(), with_mission] {
+    for world in [full_history(), governed_history(), mission_history()] {
         for (event, leaf) in world.events.iter().zip(&world.leaves) {
             found.entry(event.word()).or_insert_with(|| leaf.clone());
         }

@@ -4,13 +4,13 @@
 //! then.
 
 use redlatch_journal::authority::Governance;
+use redlatch_journal::replay::decide_again;
 use redlatch_journal::summary::root_act as root_act_text;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Event, GroundCause};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
-use super::replay::decide_again;
 use super::world::*;
 
 fn governance_after(change: impl FnOnce(&mut RecoveryV1)) -> Result<Governance, Refusal> {

@@ -6,9 +6,11 @@
     reason = "a test that unwraps fails with its reason in sight"
 )]
 
+use std::collections::BTreeSet;
+
 use super::world::*;
 use proptest::prelude::*;
-use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
+use redlatch_journal::replay::{CheckedLeaf, LeafFault, decide_again};
 use redlatch_journal::{EntryId, State};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
@@ -71,27 +73,40 @@ fn evolving_over_the_leaves_gives_the_same_authority_and_tree() {
     assert_eq!(replayed.head(), world.state.head());
 }
 
-/// Decides every leaf again. Returns the state after them, or the position of the first bad leaf.
-pub(super) fn decide_again(leaves: &[Vec<u8>]) -> Result<State, (usize, LeafFault)> {
-    let mut replay = Replay::default();
-    for (position, leaf) in leaves.iter().enumerate() {
-        let taken = CheckedLeaf::of(leaf).and_then(|leaf| replay.take(leaf));
-        taken.map_err(|fault| (position, fault))?;
-    }
-    replay.finish().map_err(|fault| (leaves.len(), fault))
+/// The numbers of all kinds of events. They come from the decoder, so a new kind cannot be missing.
+fn event_kinds() -> BTreeSet<u16> {
+    let exists = |kind: &u16| {
+        let without_fields = minicbor::to_vec((kind, [0u8; 0])).unwrap();
+        let decoded = minicbor::decode::<Event>(&without_fields);
+        !decoded.is_err_and(|error| error.is_unknown_variant())
+    };
+    (0..1_000).filter(exists).collect()
+}
+
+/// The number of a leaf's kind, from `[kind, [fields]]`.
+fn kind_of(leaf: &[u8]) -> u16 {
+    let mut decoder = minicbor::Decoder::new(leaf);
+    decoder.array().unwrap();
+    decoder.u16().unwrap()
 }
 
 #[test]
-fn every_leaf_follows_again_from_what_was_signed() {
-    let mut mission = World::with_missions();
-    mission.start_mission(brief());
-    for world in [history(), full_history(), governed_history(), mission] {
-        let again = decide_again(&world.leaves).expect("every leaf must follow");
-        let mut authority = world.state.authority.clone();
-        authority.stepped.clear();
-        assert_eq!(again.authority, authority);
-        assert_eq!(again.head(), world.state.head());
+fn every_kind_of_event_occurs_in_a_replayed_journal() {
+    let mut replayed = BTreeSet::new();
+    for world in [
+        history(),
+        full_history(),
+        governed_history(),
+        mission_history(),
+    ] {
+        assert_replays(&world);
+        replayed.extend(world.leaves.iter().map(|leaf| kind_of(leaf)));
     }
+    assert_eq!(
+        replayed,
+        event_kinds(),
+        "add each new kind of event to a history in world/histories.rs"
+    );
 }
 
 #[test]

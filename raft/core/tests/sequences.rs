@@ -234,15 +234,7 @@ fn run_steps(steps: Vec<Step>) {
     }
     let world = &run.world;
     check_history(world);
-
-    let mut replayed = State::new();
-    for leaf in &world.leaves {
-        replayed.replay(leaf).expect("every leaf must decode");
-    }
-    let mut live = world.state.authority.clone();
-    live.stepped.clear();
-    assert_eq!(replayed.authority.digest(), live.digest());
-    assert_eq!(replayed.head(), world.state.head());
+    assert_replays(world);
 
     let mut again = State::new();
     for (entry, index) in world.entries.iter().zip(1..) {

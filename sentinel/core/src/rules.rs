@@ -418,7 +418,12 @@ impl Tripwire {
     pub(crate) fn windows(&self) -> impl Iterator<Item = u64> {
         self.when.iter().filter_map(|c| match c {
             Condition::MoreThan(quota) => Some(quota.window_ms),
-            _ => None,
+            Condition::Resource(..)
+            | Condition::Action(..)
+            | Condition::RiskAtLeast(..)
+            | Condition::TierAtLeast(..)
+            | Condition::Involves(..)
+            | Condition::WithoutEvidence => None,
         })
     }
 

@@ -467,7 +467,11 @@ impl Judge {
     fn longest_window(&self) -> u64 {
         let limits = self.rules.limits.iter().filter_map(|l| match l {
             Limit::Rate(quota) | Limit::Budget(quota) => Some(quota.window_ms),
-            _ => None,
+            Limit::Allowed(..)
+            | Limit::Forbidden(..)
+            | Limit::Evidence(..)
+            | Limit::NamedEvidence(..)
+            | Limit::Risk(..) => None,
         });
         let wires = self.rules.tripwires.iter().flat_map(|w| w.windows());
         limits.chain(wires).max().unwrap_or(0)

@@ -111,21 +111,17 @@ impl KeptLeaves {
         // A later build may have written this event. It changes nothing here, but it is hashed.
         let event = Event::from_canonical(leaf).ok();
         let mut begun = None;
-        match &event {
-            Some(Event::RedLatched(receipt, ..)) => {
-                self.last_latch = self.last_latch.max(receipt.latch_epoch);
+        if let Some(Event::RedLatched(receipt, ..)) = &event {
+            self.last_latch = self.last_latch.max(receipt.latch_epoch);
+        }
+        if let Some(acted @ Event::RootActed(act, _, envelope)) = &event {
+            self.follow_root(act, envelope)?;
+            self.in_force.apply(acted, self.size())?;
+            if let Some(recovery) = &act.recovery_optional {
+                begun = Some(Box::new(self.begin(act, recovery)));
             }
-            Some(acted @ Event::RootActed(act, _, envelope)) => {
-                self.follow_root(act, envelope)?;
-                self.in_force.apply(acted, self.size())?;
-                if let Some(recovery) = &act.recovery_optional {
-                    begun = Some(Box::new(self.begin(act, recovery)));
-                }
-            }
-            Some(other) if InForceV1::is_changed_by(other) => {
-                self.in_force.apply(other, self.size())?;
-            }
-            _ => {}
+        } else if let Some(event) = &event {
+            self.in_force.apply(event, self.size())?;
         }
         self.tree.append(leaf_hash(leaf), &mut Vec::new());
         Ok(begun)

@@ -298,9 +298,9 @@ impl ResourceRef {
     pub fn id(&self) -> ResourceId {
         match self {
             ResourceRef::GitRef(git) => git.id(),
-            other => ResourceId(Digest::of_parts(&[
+            ResourceRef::External(_) | ResourceRef::Organism(_) => ResourceId(Digest::of_parts(&[
                 b"redlatch/v1/resource\0",
-                &other.to_canonical(),
+                &self.to_canonical(),
             ])),
         }
     }
@@ -327,7 +327,7 @@ impl ResourceRef {
     pub fn git_ref(&self) -> Option<&GitRef> {
         match self {
             ResourceRef::GitRef(git) => Some(git),
-            _ => None,
+            ResourceRef::External(_) | ResourceRef::Organism(_) => None,
         }
     }
 
@@ -390,10 +390,10 @@ impl ActionPayload {
 
     /// The payload of `land`, if the action is one.
     pub fn land(&self) -> Option<&LandPayload> {
-        match self {
-            ActionPayload::Land(land) => Some(land),
-            _ => None,
-        }
+        let ActionPayload::Land(land) = self else {
+            return None;
+        };
+        Some(land)
     }
 
     /// The heads before and after the effect. `None` for an action inside the journal.
@@ -404,15 +404,23 @@ impl ActionPayload {
             | ActionPayload::BlockRatify(swap)
             | ActionPayload::BlockArchive(swap)
             | ActionPayload::ExternalEffect(swap) => Some((&swap.old, &swap.new)),
-            _ => None,
+            ActionPayload::ConstitutionAmend(..)
+            | ActionPayload::ModeActivate(..)
+            | ActionPayload::GrantChange(..)
+            | ActionPayload::RosterChange(..)
+            | ActionPayload::ResetFrozen(..)
+            | ActionPayload::SubjectChange(..)
+            | ActionPayload::KeyChange(..)
+            | ActionPayload::VerifierSetChange(..)
+            | ActionPayload::ResolveEffect(..) => None,
         }
     }
 
     /// Digest of exactly what is landed, promoted or put into force.
     pub fn candidate_digest(&self) -> Digest {
-        match self {
-            ActionPayload::Land(land) => land.candidate_digest(),
-            other => Digest::of(&other.to_canonical()),
+        match self.land() {
+            Some(land) => land.candidate_digest(),
+            None => Digest::of(&self.to_canonical()),
         }
     }
 
@@ -422,7 +430,18 @@ impl ActionPayload {
         match self {
             ActionPayload::ConstitutionAmend(amend) => amend.constitution.effective_at,
             ActionPayload::ModeActivate(mode) => mode.activates_at,
-            _ => 0,
+            ActionPayload::Land(..)
+            | ActionPayload::ReleasePromote(..)
+            | ActionPayload::GrantChange(..)
+            | ActionPayload::RosterChange(..)
+            | ActionPayload::ResetFrozen(..)
+            | ActionPayload::BlockRatify(..)
+            | ActionPayload::BlockArchive(..)
+            | ActionPayload::SubjectChange(..)
+            | ActionPayload::KeyChange(..)
+            | ActionPayload::VerifierSetChange(..)
+            | ActionPayload::ExternalEffect(..)
+            | ActionPayload::ResolveEffect(..) => 0,
         }
     }
 }

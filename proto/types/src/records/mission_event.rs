@@ -245,7 +245,21 @@ impl MissionChange {
         match self {
             MissionChange::Opened | MissionChange::Advanced(_) => true,
             MissionChange::Closed(packet) => packet.disposition == MissionDisposition::Complete,
-            _ => false,
+            MissionChange::Drafted(..)
+            | MissionChange::Readied(..)
+            | MissionChange::Confirmed(..)
+            | MissionChange::Claimed(..)
+            | MissionChange::Proven(..)
+            | MissionChange::Landed(..)
+            | MissionChange::BranchOpened(..)
+            | MissionChange::BranchJoined(..)
+            | MissionChange::BranchEntered(..)
+            | MissionChange::BranchParked(..)
+            | MissionChange::BranchUnblocked(..)
+            | MissionChange::ProofVoided(..)
+            | MissionChange::Spent(..)
+            | MissionChange::Assigned(..)
+            | MissionChange::Declined(..) => false,
         }
     }
 }

@@ -46,7 +46,11 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
     match effect {
         EffectStage::Unclaimed => {}
         EffectStage::Done(_) => return Ok((Vec::new(), accepted)),
-        _ => return Err(Refusal::WrongState),
+        EffectStage::Claimed(..)
+        | EffectStage::Failed(..)
+        | EffectStage::Unknown
+        | EffectStage::Withheld(..)
+        | EffectStage::RolledBack(..) => return Err(Refusal::WrongState),
     }
     if !Bug::ActivationUnfenced.planted() {
         fence(state, Target::of(&live.intent))?;
@@ -108,12 +112,14 @@ fn activation_events(
         evolve(&mut after, change);
     }
     let next = after.governance.as_ref().ok_or(Refusal::NoGenesis)?;
-    let mode = match &live.intent.payload {
-        ActionPayload::ModeActivate(mode) => mode.mode,
-        ActionPayload::ConstitutionAmend(amend) if Bug::ConstitutionOwnsTheMode.planted() => {
-            amend.constitution.allowed_autonomy_modes[0]
-        }
-        _ => governance.epoch.active_mode,
+    let mode = if let ActionPayload::ModeActivate(mode) = &live.intent.payload {
+        mode.mode
+    } else if let ActionPayload::ConstitutionAmend(amend) = &live.intent.payload
+        && Bug::ConstitutionOwnsTheMode.planted()
+    {
+        amend.constitution.allowed_autonomy_modes[0]
+    } else {
+        governance.epoch.active_mode
     };
     let grants = grants_digest(next.grants.values().map(|stored| &stored.grant));
     let receipt = receipt(state, governance, next, live, transaction, (mode, grants));
@@ -145,12 +151,11 @@ fn receipt(
     (mode, grants): (redlatch_types::records::Mode, Digest),
 ) -> AutonomyActivationReceiptV1 {
     let intent = &live.intent;
-    let (gates, rollback) = match &intent.payload {
-        ActionPayload::ModeActivate(mode) => (mode.gate_receipts_digest, mode.rollback_plan_digest),
-        payload => (
-            Digest::of(&intent.evidence.to_canonical()),
-            intent.rollback.digest(payload),
-        ),
+    let (gates, rollback) = if let ActionPayload::ModeActivate(mode) = &intent.payload {
+        (mode.gate_receipts_digest, mode.rollback_plan_digest)
+    } else {
+        let evidence = Digest::of(&intent.evidence.to_canonical());
+        (evidence, intent.rollback.digest(&intent.payload))
     };
     AutonomyActivationReceiptV1 {
         previous_mode_epoch_digest: Digest::of(

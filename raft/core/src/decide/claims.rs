@@ -51,7 +51,11 @@ fn try_claim(
         }
         EffectStage::Withheld(_) => return Err(without_events(Refusal::RedLatched)),
         EffectStage::Claimed(..) if Bug::EffectClaimedAgain.planted() => {}
-        _ => return Err(without_events(Refusal::AlreadySpent)),
+        EffectStage::Claimed(..)
+        | EffectStage::Done(..)
+        | EffectStage::Failed(..)
+        | EffectStage::Unknown
+        | EffectStage::RolledBack(..) => return Err(without_events(Refusal::AlreadySpent)),
     }
     let in_time = state.clock.state_time < marker.effect_deadline;
     require(in_time, Refusal::EffectLapsed, Bug::ClaimedAfterItsTime).map_err(without_events)?;

@@ -39,10 +39,12 @@ pub(crate) enum Target<'a> {
 impl<'a> Target<'a> {
     /// The target of `intent`.
     pub(super) fn of(intent: &'a SovereignActionIntentV1) -> Target<'a> {
-        match &intent.payload {
-            ActionPayload::ResetFrozen(reset) => Target::Reset(intent, reset),
-            _ if intent.action.is_operational() => Target::Intent(intent),
-            _ => Target::Governance(intent),
+        if let ActionPayload::ResetFrozen(reset) = &intent.payload {
+            Target::Reset(intent, reset)
+        } else if intent.action.is_operational() {
+            Target::Intent(intent)
+        } else {
+            Target::Governance(intent)
         }
     }
 
@@ -94,7 +96,7 @@ pub(crate) fn fence(state: &Authority, target: Target<'_>) -> Result<(), Refusal
     require(!latched, Refusal::RedLatched, Bug::LatchUnseen)?;
     let frozen = match &target {
         Target::Reset(_, reset) => !names_every_ground(state.grounds.values(), reset),
-        _ => {
+        Target::Intent(_) | Target::Governance(_) | Target::Organism | Target::Mission(..) => {
             governance.epoch.issuance_frozen
                 || state.grounds.values().any(|g| target.stopped_by(&g.scopes))
                 || (target.has_open_rollback(state) && !Bug::BuiltOnWhatIsUndone.planted())

@@ -122,12 +122,12 @@ fn check_roles(
     if target == Some(caller.person()) {
         return Err(Refusal::SelfAuthorization);
     }
-    let promoted = match &proposal.payload {
-        ActionPayload::GrantChange(change) => match &**change {
-            GrantPayload::Promote(promotion) => Some(&promotion.grant.subject_id),
-            GrantPayload::Demote(..) | GrantPayload::Revoke(_) => None,
-        },
-        _ => None,
+    let promoted = if let ActionPayload::GrantChange(change) = &proposal.payload
+        && let GrantPayload::Promote(promotion) = &**change
+    {
+        Some(&promotion.grant.subject_id)
+    } else {
+        None
     };
     if target != promoted {
         return Err(Refusal::SelfAuthorization);

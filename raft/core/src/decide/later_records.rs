@@ -16,31 +16,89 @@ use crate::webauthn::{CredentialKey, check_ignored_parts};
 
 /// Refuses a command if the organism's feature level is below that of a field in it.
 pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal> {
-    let governance = state.governance.as_ref();
-    if is_about_missions(command) {
-        let is_too_early = governance.is_some_and(|it| it.feature_level < MISSION_LEVEL);
-        return match is_too_early {
-            true => Err(Refusal::FeatureLevel),
-            false => Ok(()),
-        };
+    let Some(level) = state.governance.as_ref().map(|it| it.feature_level) else {
+        return Ok(());
+    };
+    if level < APPROVAL_LEVEL && has_later_approval(command) {
+        return Err(Refusal::BadAssertion);
     }
-    match governance.is_none_or(|it| it.feature_level >= APPROVAL_LEVEL) {
-        true => Ok(()),
-        false if has_later_approval(command) => Err(Refusal::BadAssertion),
-        false if needs_level(command) => Err(Refusal::FeatureLevel),
-        false => Ok(()),
+    match first_level(command) {
+        Some(first) if level < first => Err(Refusal::FeatureLevel),
+        Some(_) | None => Ok(()),
     }
 }
 
-/// Whether builds below [`MISSION_LEVEL`] do not know the kind of command, or a field in it.
-fn is_about_missions(command: &Command) -> bool {
+/// The first feature level whose builds know the kind of command and all fields in it. `None` if
+/// this module does not check the command.
+fn first_level(command: &Command) -> Option<u64> {
     match command {
-        Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => true,
-        Command::FreezeIntent(freeze) => match &freeze.payload.payload {
-            ActionPayload::ConstitutionAmend(amend) => !amend.constitution.mission_refs.is_empty(),
-            _ => false,
+        Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => {
+            Some(MISSION_LEVEL)
+        }
+        Command::FreezeIntent(freeze) => first_level_of_payload(&freeze.payload.payload),
+        Command::RootAct(act) => {
+            let act = act.record();
+            let is_later = act.persons_optional.is_some()
+                || act.only_adds_pins()
+                || has_added_pins(&act.roster);
+            is_later.then_some(APPROVAL_LEVEL)
+        }
+        Command::Bootstrap(..)
+        | Command::Tick(..)
+        | Command::ActivateQuorumKey(..)
+        | Command::Authorize(..)
+        | Command::Prepare(..)
+        | Command::Commit(..)
+        | Command::Abort(..)
+        | Command::Withdraw(..)
+        | Command::ClaimEffect(..)
+        | Command::ReportOutcome(..)
+        | Command::LatchRed(..)
+        | Command::StoreSafetyIntent(..)
+        | Command::PrepareSafety(..)
+        | Command::ClaimSafety(..)
+        | Command::FinishSafety(..)
+        | Command::AcknowledgeOutbox(..)
+        | Command::Checkpoint
+        | Command::OpenChallenge(..)
+        | Command::AuthorizeHuman(..)
+        | Command::AuthorizePolicy(..)
+        | Command::Activate(..)
+        | Command::RaiseFeatureLevel(..)
+        | Command::Rejoin(..)
+        | Command::ProveStopPath(..)
+        | Command::CountBoot(..)
+        | Command::RecordApproval(..)
+        | Command::RecordDecline(..) => None,
+    }
+}
+
+fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
+    match payload {
+        ActionPayload::ConstitutionAmend(amend) if !amend.constitution.mission_refs.is_empty() => {
+            Some(MISSION_LEVEL)
+        }
+        ActionPayload::ConstitutionAmend(amend) => {
+            lists_relying_parties(&amend.constitution).then_some(APPROVAL_LEVEL)
+        }
+        ActionPayload::KeyChange(change) => match &**change {
+            KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => {
+                names_relying_party(key).then_some(APPROVAL_LEVEL)
+            }
+            KeyPayload::Revoke(_) => None,
         },
-        _ => false,
+        ActionPayload::Land(..)
+        | ActionPayload::ReleasePromote(..)
+        | ActionPayload::ModeActivate(..)
+        | ActionPayload::GrantChange(..)
+        | ActionPayload::RosterChange(..)
+        | ActionPayload::ResetFrozen(..)
+        | ActionPayload::BlockRatify(..)
+        | ActionPayload::BlockArchive(..)
+        | ActionPayload::SubjectChange(..)
+        | ActionPayload::VerifierSetChange(..)
+        | ActionPayload::ExternalEffect(..)
+        | ActionPayload::ResolveEffect(..) => None,
     }
 }
 
@@ -53,24 +111,6 @@ fn has_later_approval(command: &Command) -> bool {
         key.is_ok_and(|key| key.feature_level() >= APPROVAL_LEVEL)
             || check_ignored_parts(&it.authenticator_data.0).is_err()
     })
-}
-
-fn needs_level(command: &Command) -> bool {
-    match command {
-        Command::FreezeIntent(freeze) => match &freeze.payload.payload {
-            ActionPayload::ConstitutionAmend(amend) => lists_relying_parties(&amend.constitution),
-            ActionPayload::KeyChange(change) => match &**change {
-                KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => names_relying_party(key),
-                KeyPayload::Revoke(_) => false,
-            },
-            _ => false,
-        },
-        Command::RootAct(act) => {
-            let act = act.record();
-            act.persons_optional.is_some() || act.only_adds_pins() || has_added_pins(&act.roster)
-        }
-        _ => false,
-    }
 }
 
 /// Whether builds of the genesis' feature level can read it.

@@ -183,7 +183,7 @@ fn grants_after_stop(
         let named = mandate.scopes.iter().any(|s| match s {
             RedScope::Everything => true,
             RedScope::Subject(subject) => *subject == stored.grant.subject_id,
-            _ => false,
+            RedScope::Intent(..) | RedScope::Mission(..) | RedScope::ActionClass(..) => false,
         });
         if named && mandate.verbs.contains(&NegativeVerb::Revoke) {
             events.push(Event::GrantRevoked(*id));

@@ -321,6 +321,10 @@ pub(super) fn abort(state: &Authority, id: &TransactionId, reason: &AbortReason)
 }
 
 /// The reason why a prepared transaction can no longer COMMIT. `None` if it still can.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "an abort has few reasons, and `Expired` is recorded for all other refusals"
+)]
 pub(super) fn void_reason(state: &Authority, transaction: &Transaction) -> Option<AbortReason> {
     let digest = transaction.transaction.binding.intent_digest;
     let Some(live) = state.intents.get(&digest) else {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::records::{
     ClosePacketV1, MissionBasis, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1,
     ProofMethod, StepPhase,
@@ -14,19 +14,14 @@ use crate::authority::Authority;
 use crate::evolve::{end_intent, raise_counter, store_first_outcome};
 use crate::planted::Bug;
 
-/// Applies an event about missions.
-pub(crate) fn evolve(state: &mut Authority, event: &Event) {
-    match event {
-        Event::Mission(event) => mission_changed(state, event),
-        Event::MissionsRecorded(count, origin) => {
-            store_first_outcome(state, origin, Accepted::MissionsRecorded(*count));
-            state.missions.get_or_insert_default().recorded = *count;
-        }
-        _ => {}
-    }
+/// Records that people can read the records of `count` ended missions.
+pub(crate) fn records_confirmed(state: &mut Authority, count: u64, origin: &Origination) {
+    store_first_outcome(state, origin, Accepted::MissionsRecorded(count));
+    state.missions.get_or_insert_default().recorded = count;
 }
 
-fn mission_changed(state: &mut Authority, event: &MissionEventV1) {
+/// Applies an event of a mission.
+pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
     let number = event.mission;
     match &event.basis {
         MissionBasis::Command(origin) => {
@@ -58,7 +53,20 @@ fn mission_changed(state: &mut Authority, event: &MissionEventV1) {
             missions.queue.retain(|it| *it != number);
             missions.slot = Some(number);
         }
-        _ => {}
+        MissionChange::Confirmed(_, false)
+        | MissionChange::Claimed(..)
+        | MissionChange::Proven(..)
+        | MissionChange::Landed(..)
+        | MissionChange::Advanced(..)
+        | MissionChange::BranchOpened(..)
+        | MissionChange::BranchJoined(..)
+        | MissionChange::BranchEntered(..)
+        | MissionChange::BranchParked(..)
+        | MissionChange::BranchUnblocked(..)
+        | MissionChange::ProofVoided(..)
+        | MissionChange::Spent(..)
+        | MissionChange::Assigned(..)
+        | MissionChange::Closed(..) => {}
     }
     if let Some(mission) = missions.live.get_mut(&number) {
         mission.head = event.head;
@@ -128,7 +136,22 @@ fn change(mission: &mut Mission, change: &MissionChange) {
         MissionChange::Spent(amount) => mission.spent = mission.spent.saturating_add(*amount),
         MissionChange::Assigned(agent) => mission.agent = agent.clone(),
         MissionChange::Declined(_) => declined(mission),
-        other => change_branch(mission, other),
+        MissionChange::BranchOpened(branch, heads) => {
+            mission.last_branch = branch.number;
+            mission.branches.insert(branch.number, (**branch).clone());
+            if branch.is_blocking {
+                enter(mission, branch.number, heads);
+            }
+        }
+        MissionChange::BranchEntered(number, heads) => {
+            set_blocking(mission, *number, true);
+            enter(mission, *number, heads);
+        }
+        MissionChange::BranchUnblocked(number) => set_blocking(mission, *number, false),
+        MissionChange::BranchParked(number) => {
+            end_branch(mission, *number, None);
+        }
+        MissionChange::Drafted(_) | MissionChange::BranchJoined(_) | MissionChange::Closed(_) => {}
     }
 }
 
@@ -169,27 +192,6 @@ fn declined(mission: &mut Mission) {
     } else {
         mission.readiness = None;
         mission.confirmed_by.clear();
-    }
-}
-
-fn change_branch(mission: &mut Mission, change: &MissionChange) {
-    match change {
-        MissionChange::BranchOpened(branch, heads) => {
-            mission.last_branch = branch.number;
-            mission.branches.insert(branch.number, (**branch).clone());
-            if branch.is_blocking {
-                enter(mission, branch.number, heads);
-            }
-        }
-        MissionChange::BranchEntered(number, heads) => {
-            set_blocking(mission, *number, true);
-            enter(mission, *number, heads);
-        }
-        MissionChange::BranchUnblocked(number) => set_blocking(mission, *number, false),
-        MissionChange::BranchParked(number) => {
-            end_branch(mission, *number, None);
-        }
-        _ => {}
     }
 }
 

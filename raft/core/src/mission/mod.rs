@@ -39,7 +39,7 @@ use redlatch_types::{
 
 pub(crate) use decide::{answer, check_intent_step, check_money, check_proposal, command, verify};
 pub(crate) use derived::{consequences, due};
-pub(crate) use evolve::{evolve, intent_frozen};
+pub(crate) use evolve::{changed, intent_frozen, records_confirmed};
 pub use next::NextAct;
 
 use crate::authority::{Authority, IntentStage};

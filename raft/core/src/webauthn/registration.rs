@@ -154,6 +154,10 @@ fn split_credential_id(bytes: &[u8]) -> Result<(&[u8], &[u8]), RegistrationRefus
 }
 
 /// The reason for a person who creates a passkey. Both ceremonies share the check.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "every other fault of this part makes it malformed"
+)]
 fn client_data_refused(reason: AssertionRefused) -> RegistrationRefused {
     match reason {
         AssertionRefused::WrongType => RegistrationRefused::WrongType,
@@ -169,6 +173,10 @@ fn client_data_refused(reason: AssertionRefused) -> RegistrationRefused {
 }
 
 /// Like [`client_data_refused`], for the fixed part of the authenticator data.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "every other fault of this part makes it malformed"
+)]
 fn authenticator_data_refused(reason: AssertionRefused) -> RegistrationRefused {
     match reason {
         AssertionRefused::WrongRelyingParty => RegistrationRefused::WrongRelyingParty,

@@ -127,6 +127,7 @@ fn a_red_that_undoes_a_landing_voids_its_proof_and_later_ones() {
     world.make_change(reset(&[1]));
     assert_eq!(world.mission(mission).path.len(), 1);
     assert_eq!(world.mission(mission).current_step(), Some(0));
+    assert_replays(&world);
 }
 
 /// The outcome of a failed rollback is known. So a person need not reset the stop first.

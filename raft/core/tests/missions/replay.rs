@@ -47,6 +47,7 @@ fn apply(state: &mut State, position: usize, entry: &[Vec<u8>]) {
 #[test]
 fn a_mission_continues_from_a_snapshot_after_any_entry() {
     let world = recorded_mission();
+    assert_replays(&world);
     let mut state = State::new();
     for (position, entry) in world.entries.iter().enumerate() {
         apply(&mut state, position, entry);

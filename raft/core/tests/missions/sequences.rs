@@ -331,10 +331,7 @@ fn run_steps(steps: &[Step]) {
             check_event(&before, event, &replayed.authority);
         }
     }
-    let mut live = run.world.state.authority.clone();
-    live.stepped.clear();
-    assert_eq!(replayed.authority.digest(), live.digest());
-    assert_eq!(replayed.head(), run.world.state.head());
+    assert_replays(&run.world);
 }
 
 /// The random numbers have a fixed seed, so that every run tests the same sequences.

@@ -1,5 +1,6 @@
-//! Two histories that together contain every kind of command and event.
+//! Three histories that together contain every kind of event.
 
+use redlatch_journal::replay::decide_again;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::mandate::covers;
@@ -185,6 +186,26 @@ fn rosters(world: &mut World) {
     };
     let rejoin = Envelope::seal(world.scope(), &key(node_key(3)), &record);
     world.ok(RawCommand::Rejoin(rejoin));
+}
+
+/// A history with an open mission, and a cancelled one whose record is confirmed.
+pub fn mission_history() -> World {
+    let mut world = World::with_missions();
+    world.start_mission(brief());
+    let draft = world.propose_mission(brief());
+    world.act(draft, MissionActV1::Cancel);
+    world.confirm_records(1);
+    world
+}
+
+/// Checks that the code of `journal verify` accepts every leaf, and reaches the world's state.
+#[track_caller]
+pub fn assert_replays(world: &World) {
+    let again = decide_again(&world.leaves).expect("every leaf must follow");
+    let mut authority = world.state.authority.clone();
+    authority.stepped.clear();
+    assert_eq!(again.authority, authority);
+    assert_eq!(again.head(), world.state.head());
 }
 
 /// Checks M1-I34: no event permits a step of an intent whose scope was already frozen.

@@ -115,7 +115,7 @@ impl Outbox {
     fn running_stops(&self) -> Vec<LatchNumber> {
         let latches = self.entries.values().filter_map(|e| match e.progress {
             Progress::Latched(latch) => Some(latch),
-            _ => None,
+            Progress::Chained | Progress::Terminal(..) | Progress::Closed => None,
         });
         latches.collect()
     }
@@ -124,7 +124,7 @@ impl Outbox {
     fn acknowledgements(&self) -> Vec<Envelope> {
         let terminal = self.entries.iter().filter_map(|(n, e)| match e.progress {
             Progress::Terminal(latch) => Some((*n, latch)),
-            _ => None,
+            Progress::Chained | Progress::Latched(..) | Progress::Closed => None,
         });
         terminal
             .map(|(outbox_epoch, latch)| {

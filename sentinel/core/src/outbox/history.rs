@@ -153,7 +153,10 @@ impl Outbox {
         };
         let of_scope = match scope {
             RedScope::Intent(intent) => Some(intent),
-            _ => None,
+            RedScope::Mission(..)
+            | RedScope::Subject(..)
+            | RedScope::ActionClass(..)
+            | RedScope::Everything => None,
         };
         let number = red.number;
         let reason = verdict.map_or("its stop was complete", |it| it.reason.as_str());

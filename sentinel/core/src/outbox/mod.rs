@@ -396,8 +396,14 @@ impl Outbox {
     /// Advances entries by a proven event: a latch, a terminal event, an acknowledgement or a
     /// reset. Ignores other events, and leaves that are older than the present history.
     pub fn handle_event(&mut self, event: &ProvenEvent, now: u64, out: &mut Vec<Effect>) {
-        match event.event() {
-            _ if self.is_before_history(event.index()) => {}
+        if !self.is_before_history(event.index()) {
+            self.follow_event(event.event(), now, out);
+        }
+        self.write_and_deliver(now, out);
+    }
+
+    fn follow_event(&mut self, event: &Event, now: u64, out: &mut Vec<Effect>) {
+        match event {
             Event::RedLatched(receipt, _, ground, envelope)
                 if envelope.key == self.writer.key.public_key() =>
             {
@@ -411,9 +417,50 @@ impl Outbox {
                 self.prune();
             }
             Event::GroundsReset(grounds) => self.reset(grounds),
-            _ => {}
+            Event::Bootstrapped(..)
+            | Event::Ticked(..)
+            | Event::QuorumKeyActivated(..)
+            | Event::Frozen(..)
+            | Event::Authorized(..)
+            | Event::Prepared(..)
+            | Event::Committed(..)
+            | Event::Aborted(..)
+            | Event::Withdrawn(..)
+            | Event::EffectClaimed(..)
+            | Event::EffectReported(..)
+            | Event::EffectWithheld(..)
+            | Event::RedLatched(..)
+            | Event::RedChained(..)
+            | Event::GrantRevoked(..)
+            | Event::GrantDemoted(..)
+            | Event::SafetyIntentStored(..)
+            | Event::SafetyPrepared(..)
+            | Event::LatchCommitting(..)
+            | Event::SafetyCommitted(..)
+            | Event::EpochPublished(..)
+            | Event::Refused(..)
+            | Event::StateRoot(..)
+            | Event::ChallengeIssued(..)
+            | Event::Activated(..)
+            | Event::ConstitutionAmended(..)
+            | Event::GrantGiven(..)
+            | Event::SubjectChanged(..)
+            | Event::HumanKeyChanged(..)
+            | Event::RosterChanged(..)
+            | Event::QuorumKeyVoided(..)
+            | Event::RootActed(..)
+            | Event::FeatureLevelRaised(..)
+            | Event::EffectResolved(..)
+            | Event::NodeRejoined(..)
+            | Event::StopPathProven(..)
+            | Event::RollbackOrdered(..)
+            | Event::BootCounted(..)
+            | Event::ApprovalRecorded(..)
+            | Event::DeclineRecorded(..)
+            | Event::Declined(..)
+            | Event::Mission(..)
+            | Event::MissionsRecorded(..) => {}
         }
-        self.write_and_deliver(now, out);
     }
 
     /// The entry for `red`: an open one that already asks for as much, or a new one.

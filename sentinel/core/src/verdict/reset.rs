@@ -57,17 +57,14 @@ impl Judge {
         outbox_status: OutboxStatus<'_>,
         facts: &FreezeFacts<'_>,
     ) -> Finding {
-        match &intent.payload {
-            ActionPayload::ResetFrozen(reset) => {
-                let (outcome, text) = self.reset_finding(intent, reset, outbox_status, facts);
-                finding(RESET, outcome, &text)
-            }
-            _ if outbox_status.covers(intent, &[]) => finding(
-                STANDING,
-                outcome_if_covered(intent, facts.epochs),
-                COVERED_BY_RED,
-            ),
-            _ => finding(STANDING, Outcome::Satisfied, "no RED covers the intent"),
+        if let ActionPayload::ResetFrozen(reset) = &intent.payload {
+            let (outcome, text) = self.reset_finding(intent, reset, outbox_status, facts);
+            finding(RESET, outcome, &text)
+        } else if outbox_status.covers(intent, &[]) {
+            let outcome = outcome_if_covered(intent, facts.epochs);
+            finding(STANDING, outcome, COVERED_BY_RED)
+        } else {
+            finding(STANDING, Outcome::Satisfied, "no RED covers the intent")
         }
     }
 

@@ -256,12 +256,12 @@ fn check_submitted<'a>(
 /// The number of approvals that the constitution in force requires. An amendment has no say in its
 /// own decision (M1-I16).
 fn approvals_required(governance: &Governance, intent: &SovereignActionIntentV1) -> u64 {
-    let required = match &intent.payload {
-        ActionPayload::ConstitutionAmend(amend) if Bug::AmendmentApprovesItself.planted() => {
-            amend.constitution.human_approvals_required
-        }
-        _ => governance.constitution.human_approvals_required,
-    };
+    let mut required = governance.constitution.human_approvals_required;
+    if let ActionPayload::ConstitutionAmend(amend) = &intent.payload
+        && Bug::AmendmentApprovesItself.planted()
+    {
+        required = amend.constitution.human_approvals_required;
+    }
     required.max(1)
 }
 

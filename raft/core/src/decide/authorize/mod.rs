@@ -151,7 +151,7 @@ fn first_outcome(live: &Intent, is_same_decision: impl Fn(Digest) -> bool) -> Op
 fn first_outcome_by_verdict(live: &Intent, green: &Signed<SentinelVerdictV1>) -> Option<Decision> {
     let verdict = match &live.stage {
         IntentStage::Authorized(permit) => permit.decision.sentinel_verdict_digest_optional,
-        _ => None,
+        IntentStage::Frozen | IntentStage::InTransaction(_) => None,
     };
     first_outcome(live, |_| verdict == Some(green.digest()))
 }

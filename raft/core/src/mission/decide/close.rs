@@ -75,7 +75,9 @@ fn intents_to_end(
     let prevents_end = rollbacks.any(|it| {
         let has_ended = match disposition {
             MissionDisposition::Complete => it.is_done(),
-            _ => it.has_outcome(),
+            MissionDisposition::Failed
+            | MissionDisposition::Cancelled
+            | MissionDisposition::Superseded => it.has_outcome(),
         };
         let intent = state.intents.get(&it.order.intent_digest);
         !has_ended && intent.is_some_and(|it| is_own(&it.intent))

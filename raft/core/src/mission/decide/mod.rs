@@ -157,7 +157,15 @@ fn live_for<'a>(
                         && answers::is_founder(&live, subject.person()))
             }
             MissionActV1::Cancel => live.mission.proposer == subject.subject_id,
-            _ => false,
+            MissionActV1::New(..)
+            | MissionActV1::Ready(..)
+            | MissionActV1::Claim(..)
+            | MissionActV1::Branch(..)
+            | MissionActV1::Enter(..)
+            | MissionActV1::Park(..)
+            | MissionActV1::Spend(..)
+            | MissionActV1::Complete(..)
+            | MissionActV1::Record(..) => false,
         };
     require(may_act, Refusal::Unauthorized, Bug::MissionOfAnybody)?;
     let ends = matches!(
