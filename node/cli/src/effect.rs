@@ -1,8 +1,8 @@
 //! `redlatch effect`: an enrolled effector claims a committed effect, carries it out, and reports the outcome.
 //!
 //! ```text
-//!   claim: proven marker ─▶ EffectClaim, applied ─▶ fresh statuses of all nodes, the actuator's beat
-//!                                                     └─▶ token: carry out the effect now
+//!   claim: proven marker ─▶ the actuator answers ─▶ EffectClaim, applied ─▶ fresh statuses, the actuator's beat
+//!                                                                             └─▶ token: carry out the effect now
 //!   report: done, failed or outcome_unknown ─▶ the resource is free again
 //!   report --rollback: outcome of the rollback that a stop ordered ─▶ free if undone, else frozen until a reset
 //! ```
@@ -45,6 +45,8 @@ use crate::{Common, Done, output};
 
 /// Timeout for a node to confirm that nothing stops the effect.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The hint after an outage.
+const CLAIM_AGAIN: &str = "do not carry out the effect yet; run redlatch effect claim again";
 
 #[derive(Subcommand)]
 pub(crate) enum EffectCommand {
@@ -85,7 +87,7 @@ pub(crate) async fn run(command: &EffectCommand, common: &Common) -> Done {
     match command {
         EffectCommand::Claim { intent } => {
             let voters = client.voters()?;
-            // Check this before claiming: without the actuator, a RED that no node has yet would go unnoticed.
+            // Without the actuator, a RED that no node has yet would go unnoticed.
             client.hold_line()?;
             let committed = Committed::fetch(&client, *intent).await?;
             claim(&client, &signer, &voters, *intent, &committed, common).await
@@ -208,6 +210,17 @@ async fn claim(
     let claim = committed.claim();
     let first_number = client.rosters().first_number();
     check_history(claim.marker, first_number).map_err(GateError::from)?;
+    let fresh = Bounds::default().hold_line_freshness;
+    // A claim reserves its resource until it is reported, so make none during an outage. The last check handles a hold,
+    // because an earlier claim may need a report.
+    if let Err(failure) = client.permits(&committed.intent, fresh).await
+        && failure.code != ExitCode::Refused
+    {
+        return Err(match failure.code {
+            ExitCode::Unavailable => failure.hint(CLAIM_AGAIN),
+            _ => failure,
+        });
+    }
     let scope = *client.status().await?.scope();
     let command = RawCommand::ClaimEffect(signer.seal(scope, &claim));
     match submit(client, &command).await? {
@@ -220,7 +233,6 @@ async fn claim(
     };
     check_nodes(client, voters, intent, token).await?;
     // Ask the actuator last, because its answer may be the least old.
-    let fresh = Bounds::default().hold_line_freshness;
     let permitted = client.permits(&committed.intent, fresh).await;
     permitted.map_err(not_permitted)?;
     let answer = Claimed {
@@ -255,7 +267,7 @@ fn not_permitted(mut failure: Failure) -> Failure {
         )
     } else {
         failure.text = format!("claimed, but not confirmed by the nodes: {}", failure.text);
-        failure.hint("do not carry out the effect yet; run redlatch effect claim again")
+        failure.hint(CLAIM_AGAIN)
     }
 }
 

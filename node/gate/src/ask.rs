@@ -26,9 +26,11 @@ use crate::gate::Gate;
 use crate::planted::Bug;
 use crate::refusal::{GateError, Refused};
 use crate::rules::binding::{Move, Permit, bind};
+use crate::rules::retry::{self, Validity};
 use crate::rules::status::{Judgement, Question, Waiting, judge};
 use crate::rules::token::check_history;
 use crate::state::OpenClaim;
+use crate::voters;
 
 /// How long to wait for all nodes before a majority is enough.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(250);
@@ -78,7 +80,8 @@ impl Gate {
     }
 
     /// Fetches and verifies the event that commits a transaction: a commit marker or a rollback
-    /// order. Fails with `unproven` if its receipt does not meet this gate's trust policy.
+    /// order. Fails with `unproven` if its receipt does not meet this gate's trust policy. The gate
+    /// is unavailable while the nodes still wait for cosignatures.
     pub(crate) async fn proven(
         &self,
         id: TransactionId,
@@ -86,7 +89,7 @@ impl Gate {
     ) -> Result<ProvenEvent, GateError> {
         let at = At::IndexKey(IndexKey::Committed(id).to_bytes());
         let text = match self.receipt(&at).await {
-            Err(CallError::NotYet(_)) => return Err(unproven.clone().into()),
+            Err(CallError::NotYet(_)) => return Err(GateError::Unavailable(unproven.to_string())),
             other => other?,
         };
         let receipt = Receipt::parse(text.as_bytes()).map_err(|_| unproven.clone())?;
@@ -261,6 +264,48 @@ impl Gate {
                 statuses.insert(id, status.record().clone());
             }
         }
+    }
+
+    /// Returns why no retry of its push can use this claim any more. `None` if a retry may pass.
+    ///
+    /// # Errors
+    /// [`GateError`] if no majority of the voters answers, or if no node proves the commit marker.
+    pub(crate) async fn retry_refusal(
+        &self,
+        open: &OpenClaim,
+    ) -> Result<Option<Refused>, GateError> {
+        let rosters = &self.parts.rosters;
+        if let Err(ended) = check_history(open.claim.marker, rosters.first_number()) {
+            return Ok(Some(ended));
+        }
+        let (nonce, history) = (nonce(), rosters.origin().history);
+        let all = &self.roster_view.voters;
+        let questions = all.iter().map(|(name, id)| async move {
+            let (_, status) = self.request_status(name, *id, nonce, open.intent).await;
+            let status = status?.record().clone();
+            match status.history == history {
+                true => Ok(status),
+                false => Err(CallError::Unavailable("it is in another history".into())),
+            }
+        });
+        let (majority, within) = (self.roster().majority(), self.parts.bounds.freshness);
+        let statuses = voters::answers(questions, majority, within).await;
+        let statuses =
+            statuses.map_err(|error| error.to_gate_error(all.len(), "about an open claim"))?;
+        // A stop needs no receipt, so missing witnesses do not delay a rollback.
+        if let Some(refused) = retry::stopped(&statuses) {
+            return Ok(Some(refused));
+        }
+        // The gate has seen the proof before its claim, so the nodes can show it again later.
+        let (_, marker) = self.marker(open.id()).await.map_err(|error| match error {
+            GateError::Refused(refused) => GateError::Unavailable(refused.to_string()),
+            other => other,
+        })?;
+        let validity = Validity {
+            deadline: marker.effect_deadline,
+            epoch: marker.authorization_snapshot.autonomy_epoch,
+        };
+        Ok(retry::expired(validity, &statuses))
     }
 
     /// Asks one voter for its status, signed with that voter's record key.

@@ -9,12 +9,13 @@
 //! The gate asks twice:
 //!
 //! 1. at first, when it knows only the intent's digest. Some holds cover every landing, and the
-//!    gate can refuse without any node;
+//!    gate can refuse without any node. The gate claims nothing until it has an answer;
 //! 2. after the claim, about the whole intent.
 //!
-//! A push needs an answer. If a hold covers its scope, this push is refused for good. If the
+//! If a hold covers its scope, this push is refused for good. If the
 //! actuator does not answer, the same push may pass later.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use redlatch_journal::IndexKey;
@@ -43,6 +44,8 @@ pub struct HoldLine {
     link: Link,
     key: PublicKey,
     organism: OrganismId,
+    /// Whether the actuator has answered the first question about the current push.
+    has_answered: AtomicBool,
 }
 
 impl HoldLine {
@@ -62,6 +65,7 @@ impl HoldLine {
             link,
             key,
             organism,
+            has_answered: AtomicBool::new(false),
         })
     }
 
@@ -155,9 +159,10 @@ impl Gate {
         let Some(line) = self.hold_line() else {
             return Ok(PossibleHolds::default());
         };
-        // Ignore a missing or invalid answer here: [`Gate::check_holds`] asks again under the
-        // current roster.
-        let Ok(beat) = line.beat(self.parts.bounds.hold_line_freshness).await else {
+        let beat = line.beat(self.parts.bounds.hold_line_freshness).await;
+        line.has_answered.store(beat.is_ok(), Ordering::Relaxed);
+        // The roster may have another actuator by now. `check_hold_line_answers` asks that one.
+        let Ok(beat) = beat else {
             return Ok(PossibleHolds::default());
         };
         judge(&beat, |scope| {
@@ -168,6 +173,19 @@ impl Gate {
         Ok(PossibleHolds(
             beat.held.into_iter().filter(needs_intent).collect(),
         ))
+    }
+
+    /// Checks before the claim that the actuator of the current roster answers. Asks it, unless it
+    /// has answered [`Gate::check_holds_early`].
+    ///
+    /// # Errors
+    /// As [`Gate::check_holds`].
+    pub(crate) async fn check_hold_line_answers(&self, permit: &Permit) -> Result<(), GateError> {
+        let line = self.hold_line();
+        if line.is_some_and(|it| it.has_answered.swap(false, Ordering::Relaxed)) {
+            return Ok(());
+        }
+        self.check_holds(permit).await.map(drop)
     }
 
     /// Asks the hold line about the whole intent. Does nothing without a hold line. Returns the

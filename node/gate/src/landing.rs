@@ -5,11 +5,14 @@
 //! stop holds the push.
 //!
 //! ```text
-//!   let_through   settle earlier claims ▸ check token ▸ store claim ▸ submit claim ▸ ask hold line and nodes
-//!                   ▸ store token ▸ git may move the ref from old to new
+//!   let_through   settle earlier claims ▸ check token ▸ hold line answers ▸ store claim ▸ submit claim
+//!                   ▸ ask hold line and nodes ▸ store token ▸ git may move the ref from old to new
 //!   settle        for each open claim: ref at new ▸ done; push gone and ref at old ▸ failed; ref elsewhere ▸ unknown
 //!   reconcile     settle, then undo the effects that a stop orders to be undone: see `undo`
 //! ```
+//!
+//! A claim whose push the gate has not let through does not fail while a retry may pass. Its ref has
+//! certainly not moved by it, so the retry cannot be a second move.
 
 use redlatch_link::store::Store;
 use redlatch_link::world::Monotonic;
@@ -41,6 +44,7 @@ pub async fn let_through(
     let resource = permit.claim.resource_id;
     let last = state.accepted_move(&resource)?;
     check_token(last.as_ref(), &permit.accepted_move, &permit.wanted.old.0)?;
+    gate.check_hold_line_answers(permit).await?;
     let scope = gate.scope().await?;
     let open = OpenClaim {
         intent: permit.intent,
@@ -52,12 +56,22 @@ pub async fn let_through(
         stage: Stage::Sent,
         pusher,
     };
-    let open = submit_claim(gate, repository, state, open).await?;
-    let asked = match confirm_no_stop(gate, permit, &scope).await {
-        Ok(asked) => asked,
-        Err(error) => return Err(abandon_claim(gate, repository, state, &open, error).await),
+    let earlier = state.claims()?.into_iter().find(|it| it.id() == open.id());
+    let open = submit_claim(gate, repository, state, open, earlier.as_ref()).await?;
+    let checks = async {
+        // The journal answers a repeated claim like the first one, so the gate checks its limits.
+        if earlier.is_some()
+            && let Some(refused) = gate.retry_refusal(&open).await?
+        {
+            return Err(refused.into());
+        }
+        confirm_no_stop(gate, permit, &scope).await
     };
-    accept_move(gate, repository, state, permit, asked)
+    let checked: Result<AskedAt, GateError> = checks.await;
+    match checked {
+        Ok(asked) => accept_move(gate, repository, state, permit, &open, asked),
+        Err(error) => Err(abandon_claim(gate, repository, state, &open, error).await),
+    }
 }
 
 /// When the gate asked the actuator and the nodes. Their answers are valid from then on.
@@ -110,9 +124,9 @@ async fn submit_claim(
     repository: &impl Repository,
     state: &GateState<impl Store>,
     open: OpenClaim,
+    earlier: Option<&OpenClaim>,
 ) -> Result<OpenClaim, GateError> {
-    let earlier = state.claims()?.into_iter().find(|it| it.id() == open.id());
-    let is_other_push_running = earlier.as_ref().is_some_and(|it| {
+    let is_other_push_running = earlier.is_some_and(|it| {
         it.pusher != open.pusher && repository.pusher(&it.pusher, &it.reference) != Pusher::Gone
     });
     if is_other_push_running {
@@ -123,13 +137,16 @@ async fn submit_claim(
     // Keep a claim that the journal already has, even if it refuses the repeat: the refusal may be
     // about this gate.
     let is_first = earlier.is_none();
-    let stage = earlier.map_or(open.stage, |it| it.stage);
+    let stage = match earlier.map(|it| it.stage) {
+        None | Some(Stage::Sent) => Stage::Sent,
+        Some(Stage::Waiting | Stage::LetThrough) => Stage::Waiting,
+    };
     let open = OpenClaim { stage, ..open };
     state.put(&open)?;
     match gate.claim(&open).await {
         Ok(()) => {
             let applied = OpenClaim {
-                stage: Stage::Applied,
+                stage: Stage::Waiting,
                 ..open
             };
             state.put(&applied)?;
@@ -139,8 +156,19 @@ async fn submit_claim(
             if never_reached_journal(&error, is_first) {
                 state.forget(&open)?;
             }
-            Err(error)
+            Err(unavailable_if_temporary(error))
         }
+    }
+}
+
+/// After a long outage of sentinel or actuator, the journal refuses claims until the next test of
+/// the stop path. The same push may pass then.
+fn unavailable_if_temporary(error: GateError) -> GateError {
+    match error {
+        GateError::Refused(Refused::Journal(Refusal::SentinelRequired)) => GateError::Unavailable(
+            "sentinel_required: the stop path has no recent successful test".into(),
+        ),
+        other => other,
     }
 }
 
@@ -179,13 +207,27 @@ fn accept_move(
     repository: &impl Repository,
     state: &GateState<impl Store>,
     permit: &Permit,
+    open: &OpenClaim,
     asked: AskedAt,
 ) -> Result<Monotonic, GateError> {
     let resource = permit.claim.resource_id;
     check_head(repository, &permit.wanted)?;
     let last = state.accepted_move(&resource)?;
     check_token(last.as_ref(), &permit.accepted_move, &permit.wanted.old.0)?;
-    state.accept_move(&resource, &permit.accepted_move)?;
+    let accepted = OpenClaim {
+        stage: Stage::LetThrough,
+        ..open.clone()
+    };
+    state.accept_claimed_move(&accepted, &permit.accepted_move)?;
+    let until = fresh_until(gate, asked);
+    if until.is_err() {
+        state.put(open)?;
+    }
+    until
+}
+
+/// Returns the time at which the first of the answers expires. Fails if it has expired.
+fn fresh_until(gate: &Gate, asked: AskedAt) -> Result<Monotonic, GateError> {
     let bounds = gate.bounds();
     let now = Monotonic::now();
     let nodes_until = asked.nodes.plus(bounds.freshness);
@@ -256,10 +298,14 @@ async fn settle_except(
             continue;
         }
         let (outcome, head) = observe_outcome(repository, &open)?;
-        let Some(outcome) = outcome else {
+        let waits_for_retry = outcome == Some(OutcomeKind::Failed)
+            && open.stage != Stage::LetThrough
+            && gate.retry_refusal(&open).await?.is_none();
+        let Some(outcome) = outcome.filter(|_| !waits_for_retry) else {
             still_open += 1;
             if current.is_some_and(|it| it.claim.resource_id == open.claim.resource_id) {
-                let text = "ref_busy: another push of this ref is in progress";
+                let text =
+                    "ref_busy: another push of this ref is in progress, or waits for a retry";
                 return Err(GateError::Unavailable(text.into()));
             }
             continue;
@@ -375,6 +421,14 @@ mod tests {
         let (outcome, head) =
             observe_outcome(&repository, &open).expect("the ref must be readable");
         assert_eq!((outcome, head), (Some(OutcomeKind::Done), vec![2; 20]));
+    }
+
+    #[test]
+    fn an_untested_stop_path_only_delays_a_push() {
+        let mapped = |refusal: Refusal| unavailable_if_temporary(refusal.into());
+        let untested = mapped(Refusal::SentinelRequired);
+        assert!(matches!(untested, GateError::Unavailable(_)));
+        assert!(matches!(mapped(Refusal::Frozen), GateError::Refused(_)));
     }
 
     #[test]

@@ -42,16 +42,19 @@ pub struct PusherId {
     pub started: u64,
 }
 
-/// Whether the journal has a claim.
+/// Whether the journal has a claim, and whether the gate has let its push through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub(crate) enum Stage {
     /// Submitted. It is unknown whether the journal has it.
     #[n(1)]
     Sent,
-    /// The journal has it.
+    /// The journal has it, and git may have moved the ref.
     #[n(2)]
-    Applied,
+    LetThrough,
+    /// The journal has it, and the gate has not let its latest push through.
+    #[n(3)]
+    Waiting,
 }
 
 /// A claim whose outcome is not reported yet.
@@ -76,7 +79,7 @@ pub(crate) struct OpenClaim {
     /// Object id after the move.
     #[n(5)]
     pub(crate) new: Bytes,
-    /// Whether the journal has the claim.
+    /// How far the claim has come.
     #[n(6)]
     pub(crate) stage: Stage,
     /// The process that may still move the ref.
@@ -178,6 +181,22 @@ impl<S: Store> GateState<S> {
             .put(ACCEPTED_MOVES, &resource.0.0, &accepted_move.to_canonical())
     }
 
+    /// Stores an accepted move and its claim durably, in one write.
+    ///
+    /// # Errors
+    /// [`StoreError::Failed`].
+    pub(crate) fn accept_claimed_move(
+        &self,
+        claim: &OpenClaim,
+        accepted_move: &AcceptedMove,
+    ) -> Result<(), StoreError> {
+        let resource = claim.claim.resource_id;
+        self.0.write(|view| {
+            view.put(ACCEPTED_MOVES, &resource.0.0, &accepted_move.to_canonical())?;
+            view.put(CLAIMS, &claim.id().0.0, &claim.to_canonical())
+        })
+    }
+
     /// Returns every open claim.
     ///
     /// # Errors
@@ -265,7 +284,7 @@ pub(crate) mod tests {
             reference: Text::lossy("refs/heads/main"),
             old: Bytes(vec![1; 20]),
             new: Bytes(vec![2; 20]),
-            stage: Stage::Applied,
+            stage: Stage::LetThrough,
             pusher: PusherId {
                 boot: Text::lossy("boot"),
                 namespace: Text::lossy("namespace"),

@@ -5,6 +5,7 @@
 //!   token of the permit, last accepted token ──token──▶ accept | refuse
 //!   signed statuses of the nodes ──status──▶ wait | permit | deny
 //!   current ref, is the push still running? ──settle──▶ outcome to report, or none yet
+//!   commit marker, signed statuses ──retry──▶ a claim waits for a retry | it ends
 //!   subjects that the voters report ──subjects──▶ enrolled subjects
 //!   proven rollback order, current ref ──rollback_step──▶ move the ref back | outcome to report
 //! ```
@@ -12,6 +13,7 @@
 //! These functions verify no signatures. The caller does that first.
 
 pub mod binding;
+pub(crate) mod retry;
 pub mod rollback_step;
 pub mod settle;
 pub mod status;

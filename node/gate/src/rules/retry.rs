@@ -1,0 +1,44 @@
+//! Decides how long a claim waits for a retry of its push.
+//!
+//! An outage can end a push after the gate has claimed the move. The claim then waits, as a
+//! committed effect without a claim does: until its deadline, a stop, or the next autonomy epoch.
+
+use redlatch_types::records::{EffectState, ScopeState, StatusV1};
+use redlatch_types::{AutonomyEpoch, Refusal};
+
+use crate::refusal::Refused;
+
+/// The limits of a permission, from its commit marker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Validity {
+    /// The state time at which the permission ends.
+    pub(crate) deadline: u64,
+    /// The autonomy epoch in which the intent was committed.
+    pub(crate) epoch: AutonomyEpoch,
+}
+
+/// Returns a refusal if one node reports a stop, or if all nodes that answered have ended the
+/// effect. `statuses` are the answers of a majority.
+pub(crate) fn stopped(statuses: &[StatusV1]) -> Option<Refused> {
+    let stop = statuses.iter().find_map(|it| match it.scope {
+        ScopeState::Latched | ScopeState::RedHeld => Some(Refusal::RedLatched),
+        ScopeState::Frozen => Some(Refusal::Frozen),
+        ScopeState::Free => None,
+    });
+    let has_ended = |it: &StatusV1| it.effect == EffectState::NotOutstanding;
+    let ended = statuses.iter().all(has_ended);
+    stop.map(Refused::Journal)
+        .or(ended.then_some(Refused::NotOutstanding))
+}
+
+/// Returns a refusal if one node reports that the permission has ended. The epoch also shows a stop
+/// that persons have reset since.
+pub(crate) fn expired(validity: Validity, statuses: &[StatusV1]) -> Option<Refused> {
+    let refusal = |status: &StatusV1| {
+        if status.state_time >= validity.deadline {
+            return Some(Refusal::EffectLapsed);
+        }
+        (status.autonomy_epoch > validity.epoch).then_some(Refusal::EpochFenced)
+    };
+    statuses.iter().find_map(refusal).map(Refused::Journal)
+}
