@@ -223,11 +223,12 @@ impl Progress {
         );
     }
 
-    /// Records that the ballot ended without a decision. This is final.
+    /// Records that the ballot ended without a decision. This is final, unless only the sentinel's
+    /// verdict is missing: the coordinator then repeats the ballot until the intent ends.
     pub(super) fn abstained(&self, digest: &IntentDigest, refusal: Refusal) {
         self.change(digest, |it| {
             it.refusal = Some(refusal);
-            it.over = true;
+            it.over = refusal != Refusal::SentinelRequired || !it.verdict.is_empty();
         });
     }
 
@@ -346,6 +347,16 @@ mod tests {
             progress.of(&intent(1)).expect("known").notes.len(),
             NOTES_MAX
         );
+    }
+
+    #[test]
+    fn only_a_verdict_of_the_sentinel_is_final_and_not_its_silence() {
+        let progress = Progress::default();
+        progress.abstained(&intent(1), Refusal::SentinelRequired);
+        assert!(!progress.is_over(&intent(1)));
+        progress.change(&intent(1), |it| it.verdict = "WITHHELD".to_owned());
+        progress.abstained(&intent(1), Refusal::SentinelRequired);
+        assert!(progress.is_over(&intent(1)));
     }
 
     #[test]
