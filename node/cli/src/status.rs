@@ -3,6 +3,7 @@
 mod backup;
 mod certificates;
 mod hints;
+mod outages;
 mod pins;
 mod verifiers;
 
@@ -22,9 +23,9 @@ use crate::client::Client;
 use crate::in_force::InForce;
 use crate::{Common, Done, output};
 
-/// Nothing is stopped, and a majority with a leader answers.
+/// Nothing is stopped, a majority with a leader answers, and no needed party is known to be down.
 const EXIT_GREEN: u8 = 0;
-/// No majority answers, or there is no leader.
+/// No majority answers, there is no leader, or a needed party is known to be down.
 const EXIT_ERROR: u8 = 1;
 /// Something is latched, frozen or held.
 const EXIT_STOPPED: u8 = 2;
@@ -34,12 +35,13 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) async fn run(common: &Common) -> Done {
     let client = Client::current(common, "operator").await?;
     let deadline = client.left().min(NODE_TIMEOUT);
-    let (answers, (parties, party_certificates), verifiers) = futures::join!(
+    let (answers, (parties, party_certificates), verifiers, down) = futures::join!(
         ask_nodes(&client, true),
         pins::ask(&client, deadline),
         verifiers::ask(&client, deadline),
+        outages::ask(&client, deadline),
     );
-    let (mut report, code) = report(&client, &answers)?;
+    let mut report = report(&client, &answers)?;
     let own_certificate = [client.certificate()].into_iter();
     let of_nodes = answers.iter().flatten().filter_map(certificates::of_node);
     report.certificates = certificates::judge(
@@ -49,8 +51,17 @@ pub(crate) async fn run(common: &Common) -> Done {
     report.parties = parties;
     report.verifiers = verifiers;
     add_backup_and_hints(&client, &mut report).await;
+    let outages = outages::hints(&down, &client.rosters().roster().verifiers, &report);
+    if report.state == State::Green && !outages.is_empty() {
+        report.state = State::Unavailable;
+    }
+    report.hints.extend(outages);
     output::print(common.output, &report, text)?;
-    Ok(code)
+    Ok(match report.state {
+        State::Green => EXIT_GREEN,
+        State::Unavailable => EXIT_ERROR,
+        State::Stopped => EXIT_STOPPED,
+    })
 }
 
 /// Adds the age of the last backup, and what operators should do next.
@@ -97,8 +108,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) {
 /// [`Failure`] if no node accepts the caller.
 pub(crate) async fn of_nodes(client: &Client) -> Result<Status, Failure> {
     let answers = ask_nodes(client, false).await;
-    let (report, _) = report(client, &answers)?;
-    Ok(report)
+    report(client, &answers)
 }
 
 /// The answer of each member, in the order of the members. A node reads its whole state for `state_digest`.
@@ -114,11 +124,11 @@ async fn ask_nodes(client: &Client, state_digest: bool) -> Vec<Result<ClusterRes
     join_all(questions).await
 }
 
-/// The report, and the exit code that fits it.
+/// The report about the nodes.
 fn report(
     client: &Client,
     answers: &[Result<ClusterResponse, CallError>],
-) -> Result<(Status, u8), Failure> {
+) -> Result<Status, Failure> {
     // If no node accepts the caller, say so instead of reporting the cluster as down.
     let denied = answers.iter().find_map(|answer| match answer {
         Err(error @ (CallError::Denied(_) | CallError::NotTrusted(_))) => Some(error.clone()),
@@ -195,7 +205,7 @@ fn judge(
     client: &Client,
     nodes: Vec<Node>,
     answers: &[Result<ClusterResponse, CallError>],
-) -> (Status, u8) {
+) -> Status {
     let history = client.history();
     let answered = || {
         let shown = answers.iter().flatten();
@@ -212,13 +222,13 @@ fn judge(
     let done = OutcomeKind::Done.word();
     let has_open_rollback = newest.rollbacks.iter().any(|it| it.state != done);
     let nothing_stopped = stops.is_empty() && !has_held_red && !has_open_rollback;
-    let (state, code) = match (nothing_stopped, majority && has_leader) {
-        (false, _) => (State::Stopped, EXIT_STOPPED),
-        (true, true) => (State::Green, EXIT_GREEN),
-        (true, false) => (State::Unavailable, EXIT_ERROR),
+    let state = match (nothing_stopped, majority && has_leader) {
+        (false, _) => State::Stopped,
+        (true, true) => State::Green,
+        (true, false) => State::Unavailable,
     };
     let (stop_path_age_ms, stop_path_proven) = stop_path(&newest);
-    let report = Status {
+    Status {
         history: history.into(),
         // The act has the first number of the history.
         begun_by: (history > 0).then(|| client.rosters().first_number().into()),
@@ -240,15 +250,15 @@ fn judge(
         rollbacks: newest.rollbacks.into_iter().map(pending_rollback).collect(),
         nodes,
         ..Status::default()
-    };
-    (report, code)
+    }
 }
 
 /// Age of the last successful test of the stop path, and whether it is recent enough for positive decisions. The stop
 /// path is the way of a RED from the sentinel to the journal.
 fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
     match status.stop_path_proven_at_ms {
-        None => (None, true),
+        // Without a mode, no node that answers has applied the genesis.
+        None => (None, !status.active_mode.is_empty()),
         Some(0) => (None, false),
         Some(proven_at) => {
             let now = status.clock_ms.max(status.state_time_ms);
@@ -298,15 +308,6 @@ fn summary(report: &Status) -> String {
     } else {
         ""
     };
-    let mode = match report.mode.as_str() {
-        "" => "unknown: no node that answers has applied the genesis".to_owned(),
-        mode => format!("{mode} at epoch {}", report.autonomy_epoch),
-    };
-    let key = match (report.quorum_key_epoch.0, report.history.0) {
-        (0, 0) => "none yet".to_owned(),
-        (0, _) => "none yet: the verifiers make one".to_owned(),
-        (epoch, _) => format!("epoch {epoch}"),
-    };
     let history = match report.begun_by {
         None => report.history.to_string(),
         Some(act) => format!("{}, begun by act {act} of the root", report.history),
@@ -318,24 +319,8 @@ fn summary(report: &Status) -> String {
         ),
         ("state", report.state.word().to_owned()),
         ("history", history),
-        ("mode", mode),
-        ("quorum key", key),
-        (
-            "rules",
-            format!(
-                "constitution {}, roster {}, feature level {}",
-                report.constitution_epoch, report.roster_epoch, report.feature_level
-            ),
-        ),
-        (
-            "live",
-            format!(
-                "{} intents, {} transactions",
-                report.live_intents, report.live_transactions
-            ),
-        ),
-        ("stop path", stop_path_words(report)),
     ];
+    pairs.extend(journal_lines(report));
     if let Some(age) = report.backup_age_ms {
         pairs.push(("backup", format!("{} h ago", age.0 / HOUR_MS)));
     }
@@ -348,6 +333,38 @@ fn summary(report: &Status) -> String {
         text.push_str(&format!("rollback    {line}\n"));
     }
     text + &verifiers::text(&report.verifiers) + &certificates::text(&report.certificates)
+}
+
+/// What only a node that has applied the genesis can tell.
+fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
+    if report.mode.is_empty() {
+        let why = match report.nodes.iter().all(|it| it.unreachable.is_some()) {
+            true => "no node answers",
+            false => "no node that answers has applied the genesis",
+        };
+        return vec![("mode", format!("unknown: {why}"))];
+    }
+    let mode = format!("{} at epoch {}", report.mode, report.autonomy_epoch);
+    let key = match (report.quorum_key_epoch.0, report.history.0) {
+        (0, 0) => "none yet".to_owned(),
+        (0, _) => "none yet: the verifiers make one".to_owned(),
+        (epoch, _) => format!("epoch {epoch}"),
+    };
+    let rules = format!(
+        "constitution {}, roster {}, feature level {}",
+        report.constitution_epoch, report.roster_epoch, report.feature_level
+    );
+    let live = format!(
+        "{} intents, {} transactions",
+        report.live_intents, report.live_transactions
+    );
+    vec![
+        ("mode", mode),
+        ("quorum key", key),
+        ("rules", rules),
+        ("live", live),
+        ("stop path", stop_path_words(report)),
+    ]
 }
 
 fn nodes_table(nodes: &[Node]) -> String {

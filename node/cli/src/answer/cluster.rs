@@ -49,11 +49,11 @@ pub(crate) struct Process {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum State {
-    /// Nothing is stopped, and a majority with a leader answers.
+    /// Nothing is stopped, a majority with a leader answers, and no needed party is known to be down.
     Green,
     /// Something is latched, frozen or held.
     Stopped,
-    /// No majority answers, or there is no leader.
+    /// No majority answers, there is no leader, or a needed party is known to be down.
     #[default]
     Unavailable,
 }
@@ -106,7 +106,7 @@ pub(crate) struct Status {
     pub(crate) verifiers: Vec<AskedVerifier>,
     /// TLS certificates of the caller and of every process that answered.
     pub(crate) certificates: Vec<Certificate>,
-    /// What operators should do next after a loss of nodes, or after a recovery.
+    /// What operators should do next after an outage, or after a recovery.
     pub(crate) hints: Vec<String>,
 }
 
