@@ -57,8 +57,8 @@ impl ProcessError for HookSkipped {
             HookSkipped::Elsewhere { .. } => {
                 "remove that setting if it is not the gate's own, then "
             }
-            HookSkipped::Missing(_) => "",
-            HookSkipped::Foreign(_) => "move that hook away, then ",
+            // `gate install` says what to do with a foreign hook, which may be that of a forge.
+            HookSkipped::Missing(_) | HookSkipped::Foreign(_) => "",
             HookSkipped::NotExecutable { .. } => {
                 "mount the volume without noexec, or move the repository to another one, then "
             }
