@@ -33,6 +33,7 @@ use zeroize::Zeroizing;
 
 use super::live::{LiveView, waits_for_people};
 use super::missions::ListedMission;
+use crate::escape;
 use crate::output::{self, note};
 use queue::{Message, Queue};
 
@@ -50,13 +51,9 @@ pub(super) struct NotifySettings {
     /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64.
     #[arg(long, value_name = "FILE", requires = "notify")]
     notify_secret: Option<PathBuf>,
-    /// PEM file with the authorities that may have certified the webhook.
-    #[arg(
-        long,
-        value_name = "PEM",
-        default_value = "/etc/ssl/certs/ca-certificates.crt"
-    )]
-    notify_authority: PathBuf,
+    /// PEM file with the only authorities that may have certified the webhook. Default: those of the system.
+    #[arg(long, value_name = "PEM")]
+    notify_authority: Option<PathBuf>,
     /// Address of the console, for the links in the messages.
     #[arg(skip)]
     pub(super) origin: String,
@@ -74,6 +71,8 @@ struct Body<T> {
     r#type: &'static str,
     /// When the console noticed the event.
     timestamp: String,
+    /// The event in one line, for chat services.
+    text: String,
     data: T,
 }
 
@@ -129,8 +128,11 @@ impl NotifySettings {
             HttpService::local(url).map_err(usage)?
         } else {
             let url = HttpService::parse_url(url).map_err(usage)?;
-            let connector = ExternalConnector::new(&self.notify_authority, None, "http/1.1")?;
-            HttpService::new(url, connector)
+            let connector = match &self.notify_authority {
+                Some(authority) => ExternalConnector::new(authority, None, "http/1.1")?,
+                None => ExternalConnector::with_system_roots(None)?,
+            };
+            HttpService::new(url, connector).through_system_proxy()
         };
         let key = read_secret(secret)?;
         Ok(Some(Webhook { service, key }))
@@ -265,7 +267,9 @@ fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> 
         persons: &mission.persons,
         link: format!("{origin}/missions/{number}"),
     };
-    body("mission.waiting", data)
+    let (agent, next) = (data.agent, data.next);
+    let sentence = format!("mission {number} of {agent} waits for persons to {next}");
+    body("mission.waiting", chat_text(&sentence, &data.link), data)
 }
 
 fn approval_body(digest: &str, intent: &v1::LiveIntent, origin: &str) -> Vec<u8> {
@@ -281,7 +285,9 @@ fn approval_body(digest: &str, intent: &v1::LiveIntent, origin: &str) -> Vec<u8>
         expires_at: output::time(intent.expires_at_ms),
         link: format!("{origin}/intents/{digest}"),
     };
-    body("approval.waiting", data)
+    let (proposer, action, resource) = (data.proposer, data.action, data.resource);
+    let sentence = format!("{proposer} waits for approval of {action} on {resource}");
+    body("approval.waiting", chat_text(&sentence, &data.link), data)
 }
 
 fn red_body(latch: u64, stop: &str, origin: &str) -> Vec<u8> {
@@ -290,13 +296,23 @@ fn red_body(latch: u64, stop: &str, origin: &str) -> Vec<u8> {
         stop,
         link: format!("{origin}/"),
     };
-    body("red.latched", data)
+    let sentence = format!("a RED has stopped work, {stop}");
+    body("red.latched", chat_text(&sentence, &data.link), data)
 }
 
-fn body<T: Serialize>(kind: &'static str, data: T) -> Vec<u8> {
+/// One line for a chat. Slack reads `<…>` as a link or a mention, and an agent chooses the name of a branch.
+fn chat_text(sentence: &str, link: &str) -> String {
+    let text = escape::value(&format!("redlatch: {sentence}: {link}"));
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+}
+
+fn body<T: Serialize>(kind: &'static str, text: String, data: T) -> Vec<u8> {
     let body = Body {
         r#type: kind,
         timestamp: output::time(world::now_unix_ms()),
+        text,
         data,
     };
     serde_json::to_vec(&body).expect("text and numbers are JSON")

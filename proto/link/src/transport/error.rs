@@ -126,6 +126,9 @@ pub enum TransportError {
     /// The server stopped unexpectedly.
     #[error("the server stopped: {0}")]
     Stopped(String),
+    /// The system has no certificate authorities.
+    #[error("this system has no certificate authorities")]
+    NoSystemRoots,
 }
 
 impl ProcessError for TransportError {
@@ -142,6 +145,7 @@ impl ProcessError for TransportError {
             | E::KeyMismatch { .. }
             | E::UnusableKey { .. }
             | E::NotLoopback { .. }
+            | E::NoSystemRoots
             | E::NotAnAddress(_) => ExitCode::Usage,
             E::OwnCertificate { .. }
             | E::WrongOrganism { .. }
@@ -174,6 +178,9 @@ impl ProcessError for TransportError {
             E::KeyMismatch { .. } => "tls.key must be the private key of tls.certificate".into(),
             E::AddressInUse { .. } => {
                 "stop the process that listens there, or configure another port".into()
+            }
+            E::NoSystemRoots => {
+                "install the package ca-certificates, or name a file with the authority".into()
             }
             E::NotLoopback { .. } => "use 127.0.0.1 or [::1]".into(),
             _ => return None,

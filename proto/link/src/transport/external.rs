@@ -1,27 +1,21 @@
-//! TLS connections to services outside the organism. Each is identified by its host name under an authority of its own.
+//! TLS settings for services outside the organism. Each service is identified by its host name.
 //!
 //! The simulation has no such services.
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use hyper_util::rt::TokioIo;
-use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
+use rustls::{ClientConfig, RootCertStore};
 
 use super::{TransportError, credentials};
 
-/// A connection in the form that HTTP libraries need.
-pub(super) type Stream = TokioIo<TlsStream<TcpStream>>;
+/// The protocol (ALPN) of [`HttpService`](super::HttpService).
+const HTTP: &str = "http/1.1";
 
-/// Connects to hosts that one authority has certified. Clones share one configuration.
+/// Whom a connection trusts, and how it proves its own identity. It speaks TLS 1.2 and 1.3.
 #[derive(Clone)]
-pub struct ExternalConnector(TlsConnector);
+pub struct ExternalConnector(pub(super) ClientConfig);
 
 impl ExternalConnector {
     /// Trusts only the authorities in the file `authority`, and speaks `protocol` (ALPN). With `own`, a certificate and
@@ -34,12 +28,39 @@ impl ExternalConnector {
         own: Option<(&Path, &Path)>,
         protocol: &str,
     ) -> Result<ExternalConnector, TransportError> {
+        ExternalConnector::trusting(credentials::roots(authority)?, own, protocol)
+    }
+
+    /// Trusts the authorities of this system. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace them.
+    ///
+    /// # Errors
+    /// [`TransportError`] if the system has no authorities, or a file of `own` cannot be used.
+    pub fn with_system_roots(
+        own: Option<(&Path, &Path)>,
+    ) -> Result<ExternalConnector, TransportError> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        if roots.is_empty() {
+            return Err(TransportError::NoSystemRoots);
+        }
+        ExternalConnector::trusting(roots, own, HTTP)
+    }
+
+    /// Trusts no host.
+    pub(super) fn without_roots() -> Result<ExternalConnector, TransportError> {
+        ExternalConnector::trusting(RootCertStore::empty(), None, HTTP)
+    }
+
+    fn trusting(
+        roots: RootCertStore,
+        own: Option<(&Path, &Path)>,
+        protocol: &str,
+    ) -> Result<ExternalConnector, TransportError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let roots = credentials::roots(authority)?;
         let pair = |(certificate, key)| credentials::pair(certificate, key, &provider);
         let own = own.map(pair).transpose()?;
         let builder = ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&rustls::version::TLS13])
+            .with_safe_default_protocol_versions()
             .map_err(|error| TransportError::Stopped(error.to_string()))?
             .with_root_certificates(roots);
         let mut config = match own {
@@ -49,17 +70,6 @@ impl ExternalConnector {
         config.alpn_protocols = vec![protocol.as_bytes().to_vec()];
         // Session resumption is off, so every connection passes all checks.
         config.resumption = rustls::client::Resumption::disabled();
-        Ok(ExternalConnector(TlsConnector::from(Arc::new(config))))
-    }
-
-    /// Connects, and checks that the peer is `host`. The caller sets the deadline.
-    ///
-    /// # Errors
-    /// The error of the system or of the handshake.
-    pub(super) async fn connect(&self, host: &str, port: u16) -> io::Result<Stream> {
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let tcp = TcpStream::connect((host, port)).await?;
-        tcp.set_nodelay(true)?;
-        Ok(TokioIo::new(self.0.connect(name, tcp).await?))
+        Ok(ExternalConnector(config))
     }
 }

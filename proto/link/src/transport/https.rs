@@ -1,21 +1,18 @@
 //! Posts one message to an HTTP service outside the organism, or reads one, with limited sizes. The caller sets the
 //! deadline.
 //!
-//! Each connection serves one message. There are no redirects, proxies or retries.
+//! Each connection serves one message. There are no redirects or retries, and no proxy unless the caller asks for one.
 
-use std::pin::pin;
+use std::error::Error;
+use std::io;
 
-use futures::future::{self, Either};
-use http::header::{ACCEPT, CONTENT_TYPE, HOST};
-use http::{Request, Response, StatusCode, Uri, response};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::http1;
-use hyper::rt::{Read, Write};
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
+use http::{Method, Response, StatusCode, Uri, response};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use reqwest::{Body, Client, Proxy, RequestBuilder, Url, redirect, retry};
 
 use super::external::ExternalConnector;
+use crate::exit;
 
 /// Largest body of an answer, in bytes.
 const BODY_BYTES_MAX: usize = 64 * 1024;
@@ -24,12 +21,24 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Most headers of an answer.
 const HEADERS_MAX: usize = 64;
 const JSON: &str = "application/json";
+/// Some services refuse a request that does not name its program.
+const USER_AGENT: &str = concat!("redlatch/", env!("CARGO_PKG_VERSION"));
+/// The encoding of a body that is not compressed.
+const IDENTITY: &str = "identity";
 
 /// The URL of a service, and how to reach it.
 pub struct HttpService {
     url: Uri,
-    /// `None` for a service on this machine that has no TLS.
-    connector: Option<ExternalConnector>,
+    connector: ExternalConnector,
+    route: Route,
+}
+
+/// The way to a service. A proxy only forwards the TLS connection, and cannot read it.
+enum Route {
+    Direct,
+    /// As `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` say.
+    SystemProxy,
+    Proxy(Box<Proxy>),
 }
 
 /// Why a message has no answer.
@@ -38,9 +47,18 @@ pub enum HttpError {
     /// There is no connection. Nothing was sent.
     #[error("cannot be reached: {0}")]
     Unreached(String),
-    /// The answer is missing, too large or not accepted.
+    /// The service's certificate was refused. Nothing was sent, and a retry does not help.
+    #[error("is not trusted: {0}")]
+    Untrusted(String),
+    /// The answer is missing or not accepted.
     #[error("did not answer: {0}")]
     NoAnswer(String),
+    /// The body of the answer is too large. A retry does not help.
+    #[error("answered with more than the length limit of {limit} bytes")]
+    TooLarge {
+        /// The largest body, in bytes.
+        limit: usize,
+    },
 }
 
 impl HttpService {
@@ -54,8 +72,11 @@ impl HttpService {
 
     /// A service that the connector identifies by its certificate.
     pub fn new(url: Uri, connector: ExternalConnector) -> HttpService {
-        let connector = Some(connector);
-        HttpService { url, connector }
+        HttpService {
+            url,
+            connector,
+            route: Route::Direct,
+        }
     }
 
     /// A service without TLS on this machine.
@@ -67,8 +88,28 @@ impl HttpService {
         if !matches!(url.host(), Some("localhost" | "127.0.0.1" | "[::1]")) {
             return Err("only a service on this machine may do without TLS".to_owned());
         }
-        let connector = None;
-        Ok(HttpService { url, connector })
+        let connector = ExternalConnector::without_roots().map_err(|fault| fault.to_string())?;
+        Ok(HttpService::new(url, connector))
+    }
+
+    /// Uses the proxy that the environment names, if any. A service without TLS is always reached directly.
+    #[must_use]
+    pub fn through_system_proxy(mut self) -> HttpService {
+        if self.url.scheme_str() == Some("https") {
+            self.route = Route::SystemProxy;
+        }
+        self
+    }
+
+    /// Uses this proxy for a service with TLS, whatever the environment says.
+    ///
+    /// # Errors
+    /// A sentence, if the text is not `http://host[:port]`.
+    pub fn through_proxy(mut self, proxy: &str) -> Result<HttpService, String> {
+        parse(proxy, "http")?;
+        let proxy = Proxy::https(proxy).map_err(|fault| exit::chain(&fault))?;
+        self.route = Route::Proxy(Box::new(proxy));
+        Ok(self)
     }
 
     /// Posts JSON and reads the whole answer. `check` sees the head of the answer before the body is read.
@@ -80,8 +121,7 @@ impl HttpService {
         body: Vec<u8>,
         check: impl FnOnce(&response::Parts) -> Result<(), String>,
     ) -> Result<Response<Vec<u8>>, HttpError> {
-        let read = |response| read_whole(response, check);
-        self.post(&[], body, read).await
+        read_whole(self.post(&[], body).await?, check).await
     }
 
     /// Posts JSON with additional headers. Returns the status of the answer, and does not read its body.
@@ -93,8 +133,7 @@ impl HttpService {
         headers: &[(&'static str, String)],
         body: Vec<u8>,
     ) -> Result<StatusCode, HttpError> {
-        let read = |response: Response<Incoming>| future::ready(Ok(response.status()));
-        self.post(headers, body, read).await
+        Ok(self.post(headers, body).await?.status())
     }
 
     /// Reads the whole answer to a GET request, whatever its status is.
@@ -102,70 +141,61 @@ impl HttpService {
     /// # Errors
     /// [`HttpError`].
     pub async fn get(&self) -> Result<Response<Vec<u8>>, HttpError> {
-        let (path, authority) = self.target();
-        let request = Request::get(path).header(HOST, authority);
-        let request = request.body(Full::default());
-        let request = request.map_err(|fault| HttpError::NoAnswer(fault.to_string()))?;
-        self.send(request, |response| read_whole(response, |_| Ok(())))
-            .await
+        let response = self.request(Method::GET)?.send().await?;
+        read_whole(response.into(), |_| Ok(())).await
     }
 
-    async fn post<T, F: Future<Output = Result<T, String>>>(
+    async fn post(
         &self,
         headers: &[(&'static str, String)],
         body: Vec<u8>,
-        read: impl FnOnce(Response<Incoming>) -> F,
-    ) -> Result<T, HttpError> {
-        let request = self.request(headers, body).map_err(HttpError::NoAnswer)?;
-        self.send(request, read).await
-    }
-
-    async fn send<T, F: Future<Output = Result<T, String>>>(
-        &self,
-        request: Request<Full<Bytes>>,
-        read: impl FnOnce(Response<Incoming>) -> F,
-    ) -> Result<T, HttpError> {
-        // A URL has an IPv6 address in brackets.
-        let host = self.url.host().unwrap_or_default();
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        let port = |default| self.url.port_u16().unwrap_or(default);
-        let unreached = |fault: std::io::Error| HttpError::Unreached(fault.to_string());
-        let answer = match &self.connector {
-            Some(connector) => {
-                let stream = connector.connect(host, port(443)).await;
-                exchange(stream.map_err(unreached)?, request, read).await
-            }
-            None => {
-                let stream = TcpStream::connect((host, port(80))).await;
-                exchange(TokioIo::new(stream.map_err(unreached)?), request, read).await
-            }
-        };
-        answer.map_err(HttpError::NoAnswer)
-    }
-
-    /// Path and authority of the URL.
-    fn target(&self) -> (&str, &str) {
-        let path = self.url.path_and_query().map_or("/", |it| it.as_str());
-        let authority = self.url.authority().map_or("", |it| it.as_str());
-        (path, authority)
-    }
-
-    fn request(
-        &self,
-        headers: &[(&'static str, String)],
-        body: Vec<u8>,
-    ) -> Result<Request<Full<Bytes>>, String> {
-        let (path, authority) = self.target();
-        let mut request = Request::post(path)
-            .header(HOST, authority)
-            .header(CONTENT_TYPE, JSON)
-            .header(ACCEPT, JSON);
+    ) -> Result<Response<Body>, HttpError> {
+        let mut request = self.request(Method::POST)?;
         for (name, value) in headers {
             request = request.header(*name, value);
         }
-        request
-            .body(Full::from(body))
-            .map_err(|fault| fault.to_string())
+        let request = request.header(CONTENT_TYPE, JSON).header(ACCEPT, JSON);
+        Ok(request.body(body).send().await?.into())
+    }
+
+    fn request(&self, method: Method) -> Result<RequestBuilder, HttpError> {
+        let builder = Client::builder()
+            .tls_backend_preconfigured(self.connector.0.clone())
+            .user_agent(USER_AGENT)
+            .redirect(redirect::Policy::none())
+            .retry(retry::never())
+            .http1_max_headers(HEADERS_MAX);
+        let builder = match &self.route {
+            Route::Direct => builder.no_proxy(),
+            Route::SystemProxy => builder,
+            Route::Proxy(proxy) => builder.proxy(Proxy::clone(proxy)),
+        };
+        let request = builder.build()?.request(method, self.url.to_string());
+        Ok(request.header(ACCEPT_ENCODING, IDENTITY))
+    }
+}
+
+impl From<reqwest::Error> for HttpError {
+    fn from(error: reqwest::Error) -> HttpError {
+        // The path of a webhook is often its secret.
+        let error = error.without_url();
+        match refused_certificate(&error) {
+            Some(reason) => HttpError::Untrusted(reason),
+            None if error.is_connect() => HttpError::Unreached(exit::chain(&error)),
+            None => HttpError::NoAnswer(exit::chain(&error)),
+        }
+    }
+}
+
+/// Why the service's certificate was refused, if that caused the error.
+fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
+    if let Some(reason @ rustls::Error::InvalidCertificate(_)) = error.downcast_ref() {
+        return Some(reason.to_string());
+    }
+    // The `source` of an I/O error skips the error that it wraps.
+    match error.downcast_ref().and_then(io::Error::get_ref) {
+        Some(wrapped) => refused_certificate(wrapped),
+        None => refused_certificate(error.source()?),
     }
 }
 
@@ -174,46 +204,52 @@ fn parse(text: &str, scheme: &str) -> Result<Uri, String> {
     let url: Uri = text
         .parse()
         .map_err(|fault| format!("not a URL: {fault}"))?;
-    let named = url.host().is_some_and(|host| !host.is_empty());
+    let host = url.host().unwrap_or_default();
     // A password before the @ would be printed with the configuration.
-    if url.scheme_str() != Some(scheme) || !named || text.contains('@') {
+    let has_login = url.authority().is_some_and(|it| it.as_str().contains('@'));
+    if url.scheme_str() != Some(scheme) || host.is_empty() || has_login {
         return Err(format!("not {scheme}://host[:port]/path"));
     }
-    Ok(url)
+    // Callers check the host of `url`, and reqwest parses the text again. Both must see the same host.
+    let requested = Url::parse(text).map_err(|fault| format!("not a URL: {fault}"))?;
+    match requested.host_str().unwrap_or_default() {
+        requested if requested.eq_ignore_ascii_case(host) => Ok(url),
+        requested => Err(format!("write the host {host} as {requested}")),
+    }
 }
 
 async fn read_whole(
-    response: Response<Incoming>,
+    response: Response<Body>,
     check: impl FnOnce(&response::Parts) -> Result<(), String>,
-) -> Result<Response<Vec<u8>>, String> {
+) -> Result<Response<Vec<u8>>, HttpError> {
     let (head, body) = response.into_parts();
-    check(&head)?;
-    let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
-    let body = body.map_err(|fault| fault.to_string())?.to_bytes();
-    Ok(Response::from_parts(head, body.to_vec()))
+    check_head(&head)
+        .and_then(|()| check(&head))
+        .map_err(HttpError::NoAnswer)?;
+    let limit = BODY_BYTES_MAX;
+    match Limited::new(body, limit).collect().await {
+        Ok(body) => Ok(Response::from_parts(head, body.to_bytes().to_vec())),
+        Err(fault) if fault.is::<LengthLimitError>() => Err(HttpError::TooLarge { limit }),
+        Err(fault) => Err(HttpError::NoAnswer(exit::chain(&*fault))),
+    }
 }
 
-/// Sends the request and reads the answer.
-async fn exchange<S: Read + Write + Unpin, T, F: Future<Output = Result<T, String>>>(
-    stream: S,
-    request: Request<Full<Bytes>>,
-    read: impl FnOnce(Response<Incoming>) -> F,
-) -> Result<T, String> {
-    let mut builder = http1::Builder::new();
-    builder
-        .max_buf_size(HEAD_BYTES_MAX)
-        .max_headers(HEADERS_MAX);
-    let connected = builder.handshake(stream).await;
-    let (mut sender, connection) = connected.map_err(|fault| fault.to_string())?;
-    let answer = pin!(async move {
-        let response = sender.send_request(request).await;
-        read(response.map_err(|fault| fault.to_string())?).await
-    });
-    // The connection makes progress only here, so it ends when the caller stops waiting.
-    match future::select(answer, pin!(connection)).await {
-        Either::Left((answer, _)) => answer,
-        // The connection has ended. The answer may already be buffered.
-        Either::Right((_, answer)) => answer.await,
+/// Refuses a head that is too large, and a compressed body: its bytes are not the content.
+fn check_head(head: &response::Parts) -> Result<(), String> {
+    let headers = head.headers.iter();
+    let bytes: usize = headers
+        .map(|(name, value)| name.as_str().len() + value.len())
+        .sum();
+    if bytes > HEAD_BYTES_MAX {
+        return Err(format!(
+            "its headers have {bytes} bytes, and the limit is {HEAD_BYTES_MAX}"
+        ));
+    }
+    match head.headers.get(CONTENT_ENCODING) {
+        Some(encoding) if encoding != IDENTITY => {
+            Err("it is compressed, although the request forbids that".to_owned())
+        }
+        _ => Ok(()),
     }
 }
 
@@ -243,5 +279,22 @@ mod tests {
         }
         assert!(HttpService::parse_url("https://example.org:8443/hook").is_ok());
         assert!(HttpService::parse_url("https://me:secret@example.org/").is_err());
+    }
+
+    #[test]
+    fn accepts_an_at_sign_only_after_the_host() {
+        for good in [
+            "https://example.org/@acme/parser",
+            "https://example.org/?a=b@c",
+        ] {
+            assert!(HttpService::parse_url(good).is_ok(), "{good}");
+        }
+        assert!(HttpService::parse_url("https://example.org@example.com/").is_err());
+    }
+
+    #[test]
+    fn refuses_a_host_that_is_a_disguised_address() {
+        let fault = HttpService::parse_url("https://0x7f.1/").expect_err("ambiguous");
+        assert_eq!(fault, "write the host 0x7f.1 as 127.0.0.1");
     }
 }

@@ -31,9 +31,9 @@ mod credentials;
 mod dialer;
 #[cfg(not(madsim))]
 mod expiring;
-#[cfg(not(madsim))]
+#[cfg(all(feature = "outside-http", not(madsim)))]
 mod external;
-#[cfg(not(madsim))]
+#[cfg(all(feature = "outside-http", not(madsim)))]
 mod https;
 #[cfg(not(madsim))]
 mod last_message;
@@ -50,8 +50,6 @@ mod world {
     pub use super::calls::{CallPermit, call_permit};
     pub use super::credentials::{Credentials, read_certificate};
     pub use super::dialer::{CallerHeader, Dialer, Link};
-    pub use super::external::ExternalConnector;
-    pub use super::https::{HttpError, HttpService};
     pub use super::last_message::LinkChannel;
     pub use super::listener::{Listener, Routes, caller, serve};
 }
@@ -61,7 +59,11 @@ pub(crate) use address::not_bound;
 pub use address::{check_address, check_addresses, loopback_only};
 pub use config::{Limits, Tls};
 pub use error::TransportError;
+#[cfg(all(feature = "outside-http", not(madsim)))]
+pub use external::ExternalConnector;
 pub use failure::{Failed, NotTrusted, Rejection, failed, status_text};
+#[cfg(all(feature = "outside-http", not(madsim)))]
+pub use https::{HttpError, HttpService};
 #[cfg(madsim)]
 pub use world::{Arrival, Fate, watch};
 pub use world::{
@@ -69,7 +71,7 @@ pub use world::{
     serve,
 };
 #[cfg(not(madsim))]
-pub use world::{ExternalConnector, HttpError, HttpService, LinkChannel, read_certificate};
+pub use world::{LinkChannel, read_certificate};
 
 /// Names the type of a generated client that calls through a [`Link`]: `client_type!(path::to::NodeClient)`.
 ///

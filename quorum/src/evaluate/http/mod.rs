@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Answers are authenticated either by mutual TLS or by a signature. The configuration chooses one of the two, and an
-//! answer cannot. Each connection serves one question. There are no redirects, proxies or retries: every failure
+//! answer cannot. Each connection serves one question. There are no redirects or retries: every failure
 //! rejects.
 
 mod answer;

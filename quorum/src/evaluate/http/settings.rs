@@ -18,7 +18,8 @@ use crate::evaluate::keys;
 pub struct HttpConfig {
     /// The judge's URL, `https://host[:port]/path`.
     pub url: String,
-    /// PEM file with the authority that issued the judge's certificate.
+    /// PEM file with the authority that issued the judge's certificate. Empty: the authorities of the system, which is
+    /// possible only with `judge_key`.
     pub authority: PathBuf,
     /// PEM file with the certificate that this verifier shows to the judge.
     pub certificate: PathBuf,
@@ -26,6 +27,8 @@ pub struct HttpConfig {
     pub key: PathBuf,
     /// Public key that signs the judge's answers, in hex.
     pub judge_key: String,
+    /// The proxy through which the judge is reached, `http://host:port`. Empty: none, whatever the environment says.
+    pub proxy: String,
 }
 
 /// A certificate and its private key.
@@ -43,17 +46,34 @@ impl HttpConfig {
         let key = "evaluate.http.url";
         let url =
             HttpService::parse_url(&self.url).map_err(|fault| SetupFailure::setting(key, fault))?;
-        if self.authority.as_os_str().is_empty() {
-            return Err(SetupFailure::setting("evaluate.http.authority", "not set"));
-        }
         let (client_certificate, authentication) = self.authentication()?;
-        let connector = ExternalConnector::new(&self.authority, client_certificate, "http/1.1")
-            .map_err(|fault| SetupFailure::setting("evaluate.http", fault.to_string()))?;
+        let mut service = HttpService::new(url, self.connector(client_certificate)?);
+        if !self.proxy.is_empty() {
+            service = service
+                .through_proxy(&self.proxy)
+                .map_err(|fault| SetupFailure::setting("evaluate.http.proxy", fault))?;
+        }
         Ok(HttpEvaluator {
-            judge: Judge(HttpService::new(url, connector)),
+            judge: Judge(service),
             authentication,
             organism,
         })
+    }
+
+    fn connector(
+        &self,
+        own: Option<ClientCertificate<'_>>,
+    ) -> Result<ExternalConnector, SetupFailure> {
+        let connector = match (self.authority.as_os_str().is_empty(), own) {
+            (false, _) => ExternalConnector::new(&self.authority, own, "http/1.1"),
+            (true, None) => ExternalConnector::with_system_roots(None),
+            // Only the connection authenticates such answers, so every public authority could approve a landing.
+            (true, Some(_)) => {
+                let what = "not set: without `judge_key`, name the authority of the judge";
+                return Err(SetupFailure::setting("evaluate.http.authority", what));
+            }
+        };
+        connector.map_err(|fault| SetupFailure::setting("evaluate.http", fault.to_string()))
     }
 
     /// How answers are authenticated. Exactly one way must be set, because an attacker would use the weaker of two.

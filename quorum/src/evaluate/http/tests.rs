@@ -14,10 +14,10 @@ use redlatch_types::sign::preimage;
 use redlatch_types::{Digest, Scope, SigningKey};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig};
+use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
@@ -30,6 +30,8 @@ struct Authority {
     folder: tempfile::TempDir,
     issuer: Issuer<'static, KeyPair>,
     roots: RootCertStore,
+    /// The only version of TLS that its judges speak.
+    version: &'static SupportedProtocolVersion,
 }
 
 impl Authority {
@@ -44,6 +46,7 @@ impl Authority {
             folder: tempfile::tempdir().expect("a folder"),
             issuer: Issuer::new(params, key),
             roots,
+            version: &rustls::version::TLS13,
         };
         authority.write("ca.pem", &certificate.pem());
         authority
@@ -70,7 +73,7 @@ impl Authority {
             authority: self.folder.path().join("ca.pem"),
             certificate: self.write("own.pem", &certificate.pem()),
             key: self.write("own.key", &key.serialize_pem()),
-            judge_key: String::new(),
+            ..HttpConfig::default()
         }
     }
 
@@ -89,8 +92,8 @@ impl Authority {
         let (certificate, key) = self.issue(host);
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .expect("TLS 1.3");
+            .with_protocol_versions(&[self.version])
+            .expect("a supported version");
         let clients =
             WebPkiClientVerifier::builder_with_provider(Arc::new(self.roots.clone()), provider);
         let builder = if mutual {
@@ -146,6 +149,8 @@ async fn serve(
             head.starts_with("POST /judge?of=land HTTP/1.1\r\n"),
             "{head}"
         );
+        assert!(head.contains("\r\nuser-agent: redlatch/"), "{head}");
+        assert!(head.contains("\r\naccept-encoding: identity"), "{head}");
         asked.fetch_add(1, Ordering::SeqCst);
         let question = serde_json::from_slice(body).expect("a question");
         // Some tests disconnect early.
@@ -286,7 +291,17 @@ async fn rejects_redirects_other_content_types_and_oversized_answers() {
         let text = text.replacen('{', r#"{"verdict":"reject","#, 1);
         response("200 OK", JSON, text.as_bytes())
     };
-    let answers: [(Answer, &str); 9] = [
+    let answers: [(Answer, &str); 10] = [
+        (
+            Arc::new(move |it| {
+                response(
+                    "200 OK",
+                    &format!("{JSON}content-encoding: gzip\r\n"),
+                    &good(it),
+                )
+            }),
+            "it is compressed",
+        ),
         (Arc::new(twice), "occurs twice"),
         (
             Arc::new(move |it| {
@@ -345,16 +360,58 @@ async fn sends_the_question_only_to_the_certified_host() {
     let mut unknown = other.asks_with_certificate(strict.url.clone());
     unknown.authority = authority.folder.path().join("ca.pem");
     let asked = [&stranger, &namesake, &strict].map(|it| Arc::clone(&it.asked));
-    for config in [
-        authority.asks_with_certificate(stranger.url),
-        authority.asks_with_certificate(namesake.url),
-        unknown,
-        authority.asks_for_signature(strict.url),
+    let mut by_system_roots = authority.asks_for_signature(strict.url.clone());
+    by_system_roots.authority = PathBuf::new();
+    let untrusted = "the judge is not trusted";
+    for (config, says) in [
+        (authority.asks_with_certificate(stranger.url), untrusted),
+        (authority.asks_with_certificate(namesake.url), untrusted),
+        (by_system_roots, untrusted),
+        (unknown, "the judge"),
+        (authority.asks_for_signature(strict.url), "the judge"),
     ] {
         let fault = ask(&config).await.expect_err("refused");
-        assert!(fault.starts_with("the judge"), "{fault}");
+        assert!(fault.starts_with(says), "{fault}");
     }
     assert_eq!(asked.map(|it| it.load(Ordering::SeqCst)), [0; 3]);
+}
+
+#[tokio::test]
+async fn asks_a_judge_that_speaks_only_tls_1_2() {
+    let mut authority = Authority::new();
+    authority.version = &rustls::version::TLS12;
+    let judge = authority.judge("localhost", true, approves(|_| {})).await;
+    let report = ask(&authority.asks_with_certificate(judge.url)).await;
+    assert_eq!(report.expect("an answer").against, [""; 0]);
+}
+
+#[tokio::test]
+async fn reaches_the_judge_through_the_configured_proxy() {
+    let authority = Authority::new();
+    let judge = authority.judge("localhost", true, approves(|_| {})).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let mut config = authority.asks_with_certificate(judge.url);
+    config.proxy = format!("http://{}", listener.local_addr().expect("bound"));
+    let tunnels = Arc::new(AtomicUsize::new(0));
+    let opened = Arc::clone(&tunnels);
+    tokio::spawn(async move {
+        let (mut caller, _) = listener.accept().await.expect("a caller");
+        let mut request = Vec::new();
+        while parts(&request).is_none() {
+            assert_ne!(caller.read_buf(&mut request).await.expect("a request"), 0);
+        }
+        let request = String::from_utf8(request).expect("text");
+        let target = request.split(' ').nth(1).expect("CONNECT host:port");
+        let mut judge = TcpStream::connect(target).await.expect("the judge");
+        opened.fetch_add(1, Ordering::SeqCst);
+        caller
+            .write_all(b"HTTP/1.1 200 OK\r\n\r\n")
+            .await
+            .expect("sent");
+        let _ = tokio::io::copy_bidirectional(&mut caller, &mut judge).await;
+    });
+    assert_eq!(ask(&config).await.expect("an answer").against, [""; 0]);
+    assert_eq!(tunnels.load(Ordering::SeqCst), 1);
 }
 
 /// A judge that signs with `key` for `scope`. `alter` changes the body after that.
@@ -424,7 +481,12 @@ fn requires_exactly_one_way_to_authenticate_answers() {
     fits(&mutual).expect("mutual TLS");
     fits(&signed).expect("a signature");
     type Change = fn(&mut HttpConfig);
-    let changes: [(&HttpConfig, Change, &str); 9] = [
+    let changes: [(&HttpConfig, Change, &str); 10] = [
+        (
+            &signed,
+            |it| it.proxy = "proxy:3128".into(),
+            "evaluate.http.proxy",
+        ),
         (
             &signed,
             |it| it.judge_key.clear(),

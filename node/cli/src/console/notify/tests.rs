@@ -150,6 +150,22 @@ fn announces_each_question_of_a_mission_once() {
     assert_eq!(body["data"]["link"], format!("{ORIGIN}/missions/m7"));
 }
 
+#[test]
+fn the_text_for_a_chat_has_no_link_or_mention_of_an_agent() {
+    let intent = v1::LiveIntent {
+        proposer: "robin".to_owned(),
+        action: "land".to_owned(),
+        resource: "demo refs/heads/<!channel>&\u{202e}".to_owned(),
+        ..waiting()
+    };
+    let body: Value = serde_json::from_slice(&approval_body("ab", &intent, ORIGIN)).expect("JSON");
+    assert_eq!(
+        body["text"],
+        "redlatch: robin waits for approval of land on demo refs/heads/&lt;!channel&gt;&amp;\\u{202e}: \
+         http://localhost:7480/intents/ab"
+    );
+}
+
 #[tokio::test]
 async fn sends_a_signed_message_until_the_receiver_accepts_it() {
     let answers = &["500 Internal Server Error", "302 Found", "204 No Content"];
