@@ -107,7 +107,7 @@ fn digest_of(parts: &[Part]) -> Result<Digest, Failure> {
     for part in parts {
         let digest = match part {
             Part::Text(text) => Digest::of(text),
-            Part::File(path) if path.is_file() => Digest::of(&file::read_file(path)?),
+            Part::File(path) if path.is_file() => file::digest_file(path)?,
             Part::File(_) => random(),
         };
         digests.extend_from_slice(&digest.0);

@@ -15,6 +15,8 @@ use std::os::unix::fs::{
 };
 use std::path::{Path, PathBuf};
 
+use redlatch_types::Digest;
+use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use crate::exit::{ExitCode, ProcessError};
@@ -25,6 +27,11 @@ pub use destination::Destination;
 
 /// Most symbolic links that lead from a name to a file, as in the system itself.
 const LINKS_MAX: usize = 40;
+
+/// Largest file that [`read_file`] and [`read_private`] read. Keys, receipts and records are much smaller.
+pub const FILE_BYTES_MAX: u64 = 16 << 20;
+/// Largest file that [`read_if_exists`] reads. A backup's bundle of 256 leaves can be larger than [`FILE_BYTES_MAX`].
+const STORED_BYTES_MAX: u64 = 512 << 20;
 
 /// Who may read a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +94,16 @@ pub enum FileError {
         /// Its permission bits.
         mode: u32,
     },
+    /// The file is larger than its purpose allows.
+    #[error("{} has {} bytes, and the limit is {bytes_max}", path.display(), size(*bytes, *bytes_max))]
+    TooLarge {
+        /// The file.
+        path: PathBuf,
+        /// Its size. `None` for a pipe or a device, which is not read to its end.
+        bytes: Option<u64>,
+        /// The limit.
+        bytes_max: u64,
+    },
     /// A system call failed.
     #[error("cannot {verb} {}", path.display())]
     Io {
@@ -97,6 +114,10 @@ pub enum FileError {
         /// The system's error.
         source: io::Error,
     },
+}
+
+fn size(bytes: Option<u64>, bytes_max: u64) -> String {
+    bytes.map_or_else(|| format!("more than {bytes_max}"), |it| it.to_string())
 }
 
 impl FileError {
@@ -117,6 +138,7 @@ impl ProcessError for FileError {
             FileError::Missing { .. }
             | FileError::NotRegular { .. }
             | FileError::NotPrivate { .. }
+            | FileError::TooLarge { .. }
             | FileError::TooOpen { .. } => ExitCode::Usage,
             FileError::Exists { .. } | FileError::Io { .. } => ExitCode::Error,
         }
@@ -128,6 +150,7 @@ impl ProcessError for FileError {
             FileError::Exists { .. } => Some("move or delete the existing file first".into()),
             FileError::NotRegular { .. } => Some("name a regular file".into()),
             FileError::NotPrivate { .. } => Some("write it to another filesystem".into()),
+            FileError::TooLarge { .. } => Some("check that this is the right file".into()),
             FileError::Missing { .. } | FileError::Io { .. } => None,
         }
     }
@@ -323,21 +346,70 @@ pub fn sync_folder(path: &Path) -> Result<(), FileError> {
         .map_err(FileError::io("sync", folder))
 }
 
-/// Reads a file.
+/// Reads a file of at most [`FILE_BYTES_MAX`].
+///
+/// # Errors
+/// As from [`read_at_most`].
+pub fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
+    read_at_most(path, FILE_BYTES_MAX)
+}
+
+/// Reads a file. Checks its size first.
+///
+/// # Errors
+/// [`FileError::TooLarge`], [`FileError::Missing`] or [`FileError::Io`].
+pub fn read_at_most(path: &Path, bytes_max: u64) -> Result<Vec<u8>, FileError> {
+    let _notice = notice_for_slow_input(path);
+    let file = File::open(path).map_err(FileError::io("read", path))?;
+    let mut bytes = Vec::new();
+    read_into(&mut bytes, file, path, bytes_max)?;
+    Ok(bytes)
+}
+
+fn read_into(
+    bytes: &mut Vec<u8>,
+    file: File,
+    path: &Path,
+    bytes_max: u64,
+) -> Result<(), FileError> {
+    let too_large = |bytes| FileError::TooLarge {
+        path: path.to_owned(),
+        bytes,
+        bytes_max,
+    };
+    let size = file.metadata().map_err(FileError::io("read", path))?.size();
+    if size > bytes_max {
+        return Err(too_large(Some(size)));
+    }
+    // Allocate the whole buffer at once: a growing buffer would leave copies of a secret in memory.
+    bytes.reserve_exact(usize::try_from(size).unwrap_or(0).saturating_add(1));
+    // A pipe or a device does not tell its size.
+    let read = file.take(bytes_max.saturating_add(1)).read_to_end(bytes);
+    match read.map_err(FileError::io("read", path))? as u64 > bytes_max {
+        true => Err(too_large(None)),
+        false => Ok(()),
+    }
+}
+
+/// Returns the SHA-256 of a file of any size, without holding the file in memory.
 ///
 /// # Errors
 /// [`FileError::Missing`] or [`FileError::Io`].
-pub fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
+pub fn digest_file(path: &Path) -> Result<Digest, FileError> {
     let _notice = notice_for_slow_input(path);
-    fs::read(path).map_err(FileError::io("read", path))
+    let mut hash = Sha256::new();
+    File::open(path)
+        .and_then(|mut file| io::copy(&mut file, &mut hash))
+        .map_err(FileError::io("read", path))?;
+    Ok(Digest(hash.finalize().into()))
 }
 
-/// Reads a file. `None` if it does not exist.
+/// Reads a file that redlatch has stored. `None` if it does not exist.
 ///
 /// # Errors
-/// [`FileError::Io`].
+/// [`FileError::TooLarge`] or [`FileError::Io`].
 pub fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
-    match read_file(path) {
+    match read_at_most(path, STORED_BYTES_MAX) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(FileError::Missing { .. }) => Ok(None),
         Err(error) => Err(error),
@@ -357,7 +429,7 @@ fn notice_for_slow_input(path: &Path) -> Option<WaitNotice> {
 /// [`FileError::TooOpen`] if group or others have any permission, [`FileError::Missing`], [`FileError::Io`].
 pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let _notice = notice_for_slow_input(path);
-    let mut file = File::open(path).map_err(FileError::io("read", path))?;
+    let file = File::open(path).map_err(FileError::io("read", path))?;
     // Check the open file, because its name may lead to another file by now.
     let metadata = file.metadata().map_err(FileError::io("read", path))?;
     let mode = metadata.permissions().mode() & 0o7777;
@@ -367,13 +439,8 @@ pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
             mode,
         });
     }
-    // Allocate the whole buffer at once: a growing buffer would leave copies of the secret in memory.
-    let capacity = usize::try_from(metadata.size())
-        .unwrap_or(0)
-        .saturating_add(1);
-    let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
-    file.read_to_end(&mut bytes)
-        .map_err(FileError::io("read", path))?;
+    let mut bytes = Zeroizing::new(Vec::new());
+    read_into(&mut bytes, file, path, FILE_BYTES_MAX)?;
     Ok(bytes)
 }
 
@@ -567,5 +634,20 @@ mod tests {
             read_private(&folder.path().join("no")),
             Err(FileError::Missing { .. })
         ));
+    }
+
+    #[test]
+    fn names_size_and_limit_of_a_file_that_is_too_large() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("large");
+        fs::write(&path, b"four").expect("written");
+        assert_eq!(read_at_most(&path, 4).expect("it fits"), b"four");
+        assert_eq!(digest_file(&path).expect("read"), Digest::of(b"four"));
+        let text = |path: &Path| read_at_most(path, 3).expect_err("too large").to_string();
+        assert!(text(&path).ends_with("large has 4 bytes, and the limit is 3"));
+        assert_eq!(
+            text(Path::new("/dev/zero")),
+            "/dev/zero has more than 3 bytes, and the limit is 3"
+        );
     }
 }

@@ -25,8 +25,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::exit::{ExitCode, ProcessError};
+use crate::file::FileError;
 use value::Node;
 
+pub(crate) use nearest::nearest;
 pub use relative_path::path_or_url;
 
 /// Prefix of all environment variables of the product.
@@ -71,6 +73,9 @@ pub enum ConfigError {
         /// What the system said.
         source: std::io::Error,
     },
+    /// The file is too large.
+    #[error(transparent)]
+    File(FileError),
     /// The file is not TOML.
     #[error("{origin}: not TOML: {message}")]
     Syntax {
@@ -136,6 +141,7 @@ impl ProcessError for ConfigError {
             ConfigError::Unreadable { .. } => {
                 Some(format!("name an existing file with --config or {ENV_FILE}"))
             }
+            ConfigError::File(error) => error.hint(),
             ConfigError::UnknownKey { valid, .. } => {
                 Some(format!("valid keys here: {}", valid.join(", ")))
             }

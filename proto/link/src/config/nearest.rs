@@ -3,7 +3,7 @@
 use strsim::osa_distance;
 
 /// Returns the candidate most similar to `word`. At most a third of the longer word may differ, or two letters.
-pub(super) fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
+pub(crate) fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
     candidates
         .iter()
         .map(|candidate| (osa_distance(word, candidate), *candidate))

@@ -3,13 +3,18 @@
 //! Text from a variable or a flag has no type. It stays [`Body::Untyped`] until the configuration type asks for a type.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::{ConfigError, Origin};
+use crate::file::{self, FileError};
 use crate::text;
+
+/// Largest TOML file, in bytes.
+const TOML_BYTES_MAX: u64 = 4 << 20;
 
 /// A value, and where its key was set.
 #[derive(Clone, Debug)]
@@ -73,9 +78,14 @@ impl Node {
 
 /// Reads and parses a file.
 pub(super) fn parse_file(path: &Path) -> Result<Node, ConfigError> {
-    let bytes = std::fs::read(path).map_err(|source| ConfigError::Unreadable {
+    let unreadable = |source| ConfigError::Unreadable {
         path: path.to_owned(),
         source,
+    };
+    let bytes = file::read_at_most(path, TOML_BYTES_MAX).map_err(|error| match error {
+        FileError::Missing { .. } => unreadable(io::ErrorKind::NotFound.into()),
+        FileError::Io { source, .. } => unreadable(source),
+        other => ConfigError::File(other),
     })?;
     let text = text::decode(&bytes).map_err(|error| ConfigError::Syntax {
         origin: Origin::File {
@@ -84,7 +94,7 @@ pub(super) fn parse_file(path: &Path) -> Result<Node, ConfigError> {
         },
         message: error.to_string(),
     })?;
-    let lines = Lines { path, text: &text };
+    let lines = Lines::of(path, &text);
     let table = DeTable::parse(&text).map_err(|error| ConfigError::Syntax {
         origin: lines.origin(error.span().map_or(0, |span| span.start)),
         message: text::explain(error.message(), &text, "#"),
@@ -98,13 +108,18 @@ pub(super) fn parse_file(path: &Path) -> Result<Node, ConfigError> {
 /// Converts byte offsets into line numbers.
 struct Lines<'a> {
     path: &'a Path,
-    text: &'a str,
+    /// Offset of each line end, ascending.
+    ends: Vec<usize>,
 }
 
-impl Lines<'_> {
+impl<'a> Lines<'a> {
+    fn of(path: &'a Path, text: &str) -> Lines<'a> {
+        let ends = text.match_indices('\n').map(|(at, _)| at).collect();
+        Lines { path, ends }
+    }
+
     fn origin(&self, offset: usize) -> Origin {
-        let before = self.text.as_bytes().iter().take(offset);
-        let line = 1 + before.filter(|byte| **byte == b'\n').count();
+        let line = 1 + self.ends.partition_point(|end| *end < offset);
         Origin::File {
             path: self.path.to_owned(),
             line,
