@@ -4,13 +4,14 @@
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use redlatch_link::Role;
 use redlatch_link::transport::Tls;
 use redlatch_tests::cluster::Cluster;
 use redlatch_tests::identity::{Authority, issued};
-use redlatch_tests::process::{Answer, command};
-use redlatch_tests::{StateFolder, binary};
+use redlatch_tests::process::{Answer, Process, command, page};
+use redlatch_tests::{StateFolder, binary, eventually};
 
 const ERROR: i32 = 1;
 const USAGE: i32 = 2;
@@ -212,7 +213,7 @@ fn exits_with_3_and_names_the_rejected_certificate() {
     run_every_command(&agent, &nowhere, |_, answer| {
         answer.assert_exit(USAGE, &["/nowhere/tls.pem does not exist"]);
     });
-    assert_eq!(cluster.ask(&["status"])["state"], "green");
+    cluster.assert_nodes_work();
 }
 
 #[test]
@@ -249,7 +250,7 @@ fn another_organisms_certificate_genesis_or_nodes_are_refused() {
         ],
     );
     assert!(answer.out.is_empty(), "{answer:#?}");
-    assert_eq!(cluster.ask(&["status"])["state"], "green");
+    cluster.assert_nodes_work();
     // Start a node with another genesis on existing data.
     assert_eq!(cluster.stop("n1"), Some(0));
     let mut second = other.node_command("n1");
@@ -257,7 +258,7 @@ fn another_organisms_certificate_genesis_or_nodes_are_refused() {
     second.arg("--set").arg(format!("data={}", data.display()));
     Answer::of(&mut second).assert_exit(REFUSED, &["a second genesis", "is never accepted"]);
     cluster.start_node("n1");
-    assert_eq!(cluster.ask(&["status"])["state"], "green");
+    cluster.assert_nodes_work();
 }
 
 #[test]
@@ -282,7 +283,7 @@ fn reports_a_busy_port_and_a_busy_data_directory() {
         &["another process runs on this data directory"],
     );
     cluster.freeze("refs/heads/unharmed");
-    assert_eq!(cluster.ask(&["status"])["state"], "green");
+    cluster.assert_nodes_work();
 }
 
 #[test]
@@ -351,6 +352,12 @@ fn reports_all_nodes_down_as_unavailable() {
         nodes.iter().all(|node| node["unreachable"].is_string()),
         "{report}"
     );
+    assert_eq!(report["stop_path_proven"], false);
+    let mut tool = command(&binary("redlatch"));
+    tool.arg("--dir").arg(cluster.organism_folder());
+    let shown = Answer::of(tool.args(["--deadline", "2", "status"])).out;
+    assert!(shown.contains("unknown: no node answers"), "{shown}");
+    assert!(!shown.contains("feature level"), "{shown}");
     let new = "5a1e0c4fd2b38e5b6b1b2f6c3a4d5e6f70818283";
     let freeze = [
         "intent",
@@ -425,8 +432,9 @@ fn keeps_its_exit_code_if_its_output_pipe_is_closed() {
         let (code_without_errors, _) = run_without_reader(with(arguments), Unread::Errors);
         assert_eq!(code_without_errors, Some(code), "{arguments:?}");
     };
-    assert_code(&["status"], 0);
-    assert_code(&["-o", "json", "status"], 0);
+    // Sentinel and actuator do not run.
+    assert_code(&["status"], ERROR);
+    assert_code(&["-o", "json", "status"], ERROR);
     assert_code(&["journal", "tail", "--from", "0"], 0);
     // With a reader, this command would never end.
     let follow = with(&["journal", "tail", "--from", "0", "--follow"]);
@@ -576,6 +584,77 @@ fn config_check_reports_the_same_error_as_the_start() {
                 process.binary
             );
         }
+    }
+}
+
+#[test]
+fn config_check_refuses_two_peers_at_one_address() {
+    let cluster = Cluster::create("one-address");
+    let setting = format!("peers.n3={}", cluster.address("n2", "peers"));
+    let mut node = cluster.node_command("n1");
+    Answer::of(node.args(["--set", &setting, "config", "check"]))
+        .assert_exit(USAGE, &["`peers.n2` and `peers.n3` are both"]);
+}
+
+#[test]
+fn a_rule_that_forbids_nothing_is_refused_but_keeps_no_sentinel_from_starting() {
+    let cluster = Cluster::create("forbids-nothing");
+    let file = cluster.organism_folder().join("sentinel/sentinel.toml");
+    let text = std::fs::read_to_string(&file).expect("`redlatch init` creates it");
+    let text = text.replace("forbidden = []", "forbidden = [\"demo:main\"]");
+    std::fs::write(&file, &text).expect("the folder of this test is writable");
+    let sentinel = |arguments: &[&str]| {
+        let mut sentinel = command(&binary("redlatch-sentinel"));
+        sentinel.arg("--config").arg(&file).args(arguments);
+        sentinel
+    };
+    let advice = "write \"demo:refs/heads/main\"";
+    Answer::of(&mut sentinel(&["config", "check"])).assert_exit(USAGE, &[advice]);
+
+    let process = Process::start(&mut sentinel(&[]), &file.with_file_name("log"));
+    let config: toml::Table = text.parse().expect("TOML");
+    let address = config["listen"]["diagnostics"].as_str().expect("a text");
+    let address = address.parse().expect("an address");
+    eventually(
+        "the sentinel opens its store",
+        Duration::from_secs(60),
+        || {
+            let (_, reasons) = page(address, "/readyz")?;
+            (reasons.contains("journal") && file.with_file_name("data").exists()).then_some(())
+        },
+    );
+    let (_, metrics) = page(address, "/metrics").expect("it answers");
+    assert!(
+        metrics.contains("\nredlatch_config_flaws_count 1\n"),
+        "{metrics}"
+    );
+    assert!(
+        process.output().contains("matches nothing"),
+        "{}",
+        process.output()
+    );
+    // Its store may hold a later roster, which pins this policy.
+    let check = Answer::of(&mut sentinel(&["config", "check"]));
+    assert!(
+        check.code == Some(0) && check.out.contains(advice),
+        "{check:#?}"
+    );
+}
+
+#[test]
+fn refuses_a_huge_file_without_reading_it() {
+    let cluster = Cluster::create("huge");
+    let organism = cluster.organism_folder();
+    let (huge, policy) = (organism.join("huge"), organism.join("trust-policy.txt"));
+    let created = std::fs::File::create(&huge).and_then(|it| it.set_len(1 << 30));
+    created.expect("the folder of this test is writable");
+    let [huge, policy] = [&huge, &policy].map(|it| it.to_str().expect("Unicode"));
+    for arguments in [
+        &["receipt", "verify", huge, "--policy", policy][..],
+        &["receipt", "verify", policy, "--policy", huge],
+        &["--config", huge, "status"],
+    ] {
+        tool(arguments).assert_exit(USAGE, &["huge has 1073741824 bytes, and the limit is"]);
     }
 }
 

@@ -204,6 +204,10 @@ impl NodeConfig {
             ("keys.record", &self.keys.record),
         ];
         setup::require_paths(paths)?;
+        if self.timing.heartbeat_ms == 0 {
+            let what = "must be above 0: a follower has this long to store an entry";
+            return Err(SetupFailure::setting("timing.heartbeat_ms", what));
+        }
         if !(1..=100).contains(&self.disk.alarm_percent) {
             let what = "must be between 1 and 100";
             return Err(SetupFailure::setting("disk.alarm_percent", what));
@@ -283,5 +287,16 @@ mod tests {
     fn a_missing_path_is_named() {
         let failure = NodeConfig::default().check().expect_err("empty");
         assert_eq!(failure.to_string(), "`data`: not set");
+    }
+
+    #[test]
+    fn refuses_a_heartbeat_of_zero() {
+        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/config/node.toml");
+        let sources = Sources::none()
+            .file(sample)
+            .flag("timing.heartbeat_ms", "0");
+        let config: NodeConfig = load(&sources).expect("readable");
+        let failure = config.check().expect_err("no append could succeed");
+        assert!(failure.to_string().starts_with("`timing.heartbeat_ms`"));
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
+use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::founding;
 use redlatch_link::shell::{HostResources, Service, Settings};
 use redlatch_link::store::is_new;
@@ -58,6 +59,14 @@ impl Service for Node {
             return Err(StartFailure::from(StartError::WrongKeys).into());
         }
         Ok(files)
+    }
+
+    fn flaws(config: &NodeConfig, _: &NodeFiles) -> Vec<Flaw> {
+        Addresses::default()
+            .table("peers", &config.peers)
+            .table("verifiers", &config.verifiers)
+            .single("sentinel", &config.sentinel)
+            .flaws(&config.genesis)
     }
 
     fn credentials(files: &NodeFiles) -> &Credentials {

@@ -4,6 +4,7 @@ use std::future::Future;
 
 use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
+use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::shell::{HostResources, LATER_ROSTER, Service, Settings};
 use redlatch_link::store::{DataFolder, RedbStore};
 use redlatch_link::transport::{Credentials, Dialer};
@@ -39,6 +40,14 @@ impl Service for Verifier {
 
     fn read(config: &VerifierConfig) -> Result<VerifierFiles, Failure> {
         Ok(VerifierFiles::read(config)?)
+    }
+
+    fn flaws(config: &VerifierConfig, _: &VerifierFiles) -> Vec<Flaw> {
+        Addresses::default()
+            .table("nodes", &config.nodes)
+            .table("peers", &config.peers)
+            .single("sentinel", &config.sentinel)
+            .flaws(&config.genesis)
     }
 
     fn credentials(files: &VerifierFiles) -> &Credentials {

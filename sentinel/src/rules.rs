@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use redlatch_link::prefix::Realms;
 use redlatch_link::setup::SetupFailure;
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::mandate::NegativeVerb;
@@ -57,6 +58,28 @@ impl Default for RulesConfig {
             budget: QuotaConfig::default(),
             tripwires: Vec::new(),
         }
+    }
+}
+
+impl RulesConfig {
+    /// Names each rule that can never take effect, and says what to write.
+    pub fn flaws(&self) -> Vec<String> {
+        let allowed = || self.allowed.iter().map(String::as_str);
+        let realms = allowed().filter_map(|it| Some(it.split_once(':')?.0));
+        let realms = Realms::of_rules(allowed()).only(realms);
+        let tripwires = self.tripwires.iter();
+        let prefixes = (self.allowed.iter().map(|it| ("allowed", it)))
+            .chain(self.forbidden.iter().map(|it| ("forbidden", it)))
+            .chain(tripwires.clone().map(|it| ("tripwires", &it.resource)))
+            .filter_map(|(key, rule)| Some(format!("`rules.{key}`: {}", realms.flaw(rule)?)));
+        let quotas = [("rate", self.rate), ("budget", self.budget)]
+            .into_iter()
+            .chain(tripwires.map(|it| ("tripwires.more_than", it.more_than)))
+            .filter(|(_, quota)| quota.intents_max > 0 && quota.window_ms == 0)
+            .map(|(key, _)| {
+                format!("`rules.{key}`: intents_max counts nothing without a period: set window_ms")
+            });
+        prefixes.chain(quotas).collect()
     }
 }
 
@@ -285,5 +308,31 @@ mod tests {
                 .to_string();
             assert!(failure.starts_with(&format!("`{key}")), "{at}: {failure}");
         }
+    }
+
+    #[test]
+    fn names_each_rule_that_can_never_take_effect() {
+        let mut config = RulesConfig {
+            allowed: vec!["demo:refs/heads/".into(), "stage:channels/".into()],
+            forbidden: vec!["demo:refs/heads/release/".into(), "stage:main".into()],
+            tripwires: vec![tripwire_config(), TripwireConfig::default()],
+            ..RulesConfig::default()
+        };
+        assert_eq!(config.flaws(), [""; 0]);
+        config.allowed.push("shop:refs/heads/*".into());
+        config.forbidden.push("demo:main".into());
+        config.tripwires[0].resource = "dmeo:refs/heads/main".into();
+        config.budget.intents_max = 5;
+        let flaws = config.flaws();
+        let keys: Vec<_> = flaws.iter().filter_map(|it| it.split('`').nth(1)).collect();
+        assert_eq!(
+            keys,
+            [
+                "rules.allowed",
+                "rules.forbidden",
+                "rules.tripwires",
+                "rules.budget"
+            ]
+        );
     }
 }

@@ -4,10 +4,11 @@ use std::future::Future;
 
 use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
+use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::shell::{HostResources, LATER_ROSTER, Service, Settings};
-use redlatch_link::store::{DataFolder, RedbStore};
+use redlatch_link::store::{DataFolder, RedbStore, is_new};
 use redlatch_link::transport::{Credentials, Dialer};
-use redlatch_link::{build_id, founding, world};
+use redlatch_link::{build_id, founding, setup, world};
 use redlatch_sentinel::config::{SentinelFiles, policy_text};
 use redlatch_sentinel::store::knows_no_journal;
 use redlatch_sentinel::{SentinelConfig, SentinelParts, SentinelProcess};
@@ -40,6 +41,17 @@ impl Service for Sentinel {
 
     fn read(config: &SentinelConfig) -> Result<SentinelFiles, Failure> {
         Ok(SentinelFiles::read(config)?)
+    }
+
+    fn flaws(config: &SentinelConfig, files: &SentinelFiles) -> Vec<Flaw> {
+        let addresses = Addresses::default()
+            .table("nodes", &config.nodes)
+            .single("actuator", &config.actuator);
+        let mut flaws = addresses.flaws(&config.genesis);
+        let is_tolerated = may_be_pinned(config, files);
+        let texts = config.rules.flaws().into_iter();
+        flaws.extend(texts.map(|text| Flaw { text, is_tolerated }));
+        flaws
     }
 
     fn credentials(files: &SentinelFiles) -> &Credentials {
@@ -115,6 +127,16 @@ impl Service for Sentinel {
     ) -> Result<(), Failure> {
         Ok(process.run(stop).await?)
     }
+}
+
+/// Whether a roster may pin the configured policy, which only the root can change then. Later rosters are in the
+/// store, and a running sentinel has locked it.
+fn may_be_pinned(config: &SentinelConfig, files: &SentinelFiles) -> bool {
+    let genesis = setup::read_genesis(&config.genesis);
+    let founding_policy = genesis.map(|it| it.record().roster.sentinel.policy_digest);
+    founding_policy.is_ok_and(|it| it == files.runs_as.policy)
+        || !files.is_in_genesis
+        || !is_new(&config.data)
 }
 
 /// Warnings about the Cedar policies.

@@ -380,7 +380,7 @@ fn mode(change: &ModeChange) -> Result<ModePayload, Failure> {
 
 /// SHA-256 of a file.
 fn digest_of(path: &Path) -> Result<Digest, Failure> {
-    Ok(Digest::of(&file::read_file(path)?))
+    Ok(file::digest_file(path)?)
 }
 
 fn grant(change: &GrantChange, in_force: &InForce, now: u64) -> Result<GrantPayload, Failure> {
@@ -421,6 +421,13 @@ fn promoted(
             expires_at,
             ..old.clone()
         });
+    }
+    let known = in_force
+        .grants
+        .iter()
+        .flat_map(|(it, _)| &it.resource_environment_scope);
+    if let Some(flaw) = parse::flaws(&promotion.resources, &promotion.actions, known).first() {
+        return Err(usage(&format!("--resource {flaw}")));
     }
     let subject = promotion.subject.clone();
     Ok(AutonomyGrantV1 {

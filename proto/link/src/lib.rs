@@ -21,6 +21,7 @@
 //! - [`accuse`] reports two histories.
 //! - [`founding`] agrees to the beginning of a journal.
 //! - [`attestation`] reads what build systems sign, for agents and verifiers.
+//! - [`prefix`] checks the resource prefixes that people type.
 
 #![forbid(unsafe_code)]
 
@@ -36,6 +37,7 @@ pub mod diagnostics;
 pub mod exit;
 pub mod failpoint;
 pub mod file;
+pub mod flaw;
 pub mod follow;
 pub mod founding;
 pub mod identity;
@@ -45,6 +47,7 @@ pub mod logs;
 pub mod nodes;
 pub mod passphrase;
 pub mod pins;
+pub mod prefix;
 #[cfg(not(madsim))]
 pub mod private_memory;
 pub mod running;

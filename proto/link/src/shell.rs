@@ -27,9 +27,10 @@ use serde::de::DeserializeOwned;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::config::{self, Sources};
-use crate::diagnostics::{self, CertificateStatus, Condition, Diagnostics, Readiness};
+use crate::diagnostics::{self, CertificateStatus, Condition, Diagnostics, GaugeName, Readiness};
 use crate::exit::{self, ExitCode, Failure};
 use crate::failpoint;
+use crate::flaw::Flaw;
 use crate::logs::{self, Logs};
 use crate::private_memory;
 use crate::supervisor::{self, Notification};
@@ -43,6 +44,7 @@ pub use preflight::HostResources;
 const READINESS_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the certificate's expiry is compared with the clock.
 const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+const FLAWS: GaugeName = GaugeName::new("redlatch_config_flaws_count");
 /// What `config check` prints if the configured key differs from the key in the genesis (the first roster). The key may
 /// belong to a later roster, or be wrong.
 pub const LATER_ROSTER: &str = "the genesis names another key for this process: the start waits until the nodes show a later roster that \
@@ -86,6 +88,11 @@ pub trait Service {
 
     /// Returns additional lines for a successful `config check`.
     fn remarks(_: &Self::Files) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns the settings that cannot do what they say.
+    fn flaws(_: &Self::Config, _: &Self::Files) -> Vec<Flaw> {
         Vec::new()
     }
 
@@ -232,13 +239,15 @@ fn run_config_command<S: Service>(config: &S::Config, what: ConfigCommand) -> Re
         })?,
         ConfigCommand::Check => {
             let files = S::read(config)?;
+            let warnings = warnings(S::flaws(config, &files))?;
             let settings = S::settings(config);
             logs::filter(settings.logs)?;
             let diagnostics = loopback_only(settings.diagnostics)?;
             let already_running = preflight::run(&S::host_resources(config), diagnostics)?;
             let identity = S::credentials(&files).identity();
             let (name, organism) = (identity.short(), identity.organism);
-            let remarks = certificate_remark(S::credentials(&files)).into_iter();
+            let remarks = warnings.into_iter();
+            let remarks = remarks.chain(certificate_remark(S::credentials(&files)));
             let remarks = remarks.chain(S::remarks(&files)).chain(already_running);
             let remarks = remarks.map(|it| it + "\n");
             format!(
@@ -251,6 +260,28 @@ fn run_config_command<S: Service>(config: &S::Config, what: ConfigCommand) -> Re
     // A closed standard output is not an error of the check.
     let _ = std::io::stdout().lock().write_all(text.as_bytes());
     Ok(())
+}
+
+/// Returns a line for each flaw, or fails with all flaws if one is not tolerated.
+fn warnings(flaws: Vec<Flaw>) -> Result<Vec<String>, Failure> {
+    let are_tolerated = flaws.iter().all(|it| it.is_tolerated);
+    let texts = flaws.into_iter().map(|it| it.text);
+    match are_tolerated {
+        true => Ok(texts.map(|it| format!("warning: {it}")).collect()),
+        false => Err(Failure::new(
+            ExitCode::Usage,
+            texts.collect::<Vec<_>>().join("\n"),
+        )),
+    }
+}
+
+/// Logs each flaw as an error, and counts the flaws for an alert.
+fn report_flaws(flaws: &[Flaw], diagnostics: &Diagnostics) {
+    for flaw in flaws {
+        tracing::error!("a setting has no effect: {}", flaw.text);
+    }
+    let help = "Settings that cannot do what they say";
+    diagnostics.metrics.gauge(FLAWS, help, &[]).set(flaws.len());
 }
 
 /// Returns a warning if the certificate has expired or soon will.
@@ -284,6 +315,7 @@ fn serve<S: Service>(config: S::Config) -> Result<(), Failure> {
         descriptors: vec![redlatch_proto::FILE_DESCRIPTOR_SET],
         ..Diagnostics::default()
     };
+    report_flaws(&S::flaws(&config, &files), &diagnostics);
     // Must exist before the endpoint does: a process without conditions counts as ready.
     let starting = diagnostics
         .readiness

@@ -7,6 +7,7 @@ use redlatch_actuator::store::knows_no_journal;
 use redlatch_actuator::{ActuatorConfig, ActuatorParts, ActuatorProcess};
 use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
+use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::shell::{HostResources, LATER_ROSTER, Service, Settings};
 use redlatch_link::store::{DataFolder, RedbStore};
 use redlatch_link::transport::{Credentials, Dialer};
@@ -40,6 +41,12 @@ impl Service for Actuator {
 
     fn read(config: &ActuatorConfig) -> Result<ActuatorFiles, Failure> {
         Ok(ActuatorFiles::read(config)?)
+    }
+
+    fn flaws(config: &ActuatorConfig, _: &ActuatorFiles) -> Vec<Flaw> {
+        Addresses::default()
+            .table("nodes", &config.nodes)
+            .flaws(&config.genesis)
     }
 
     fn credentials(files: &ActuatorFiles) -> &Credentials {

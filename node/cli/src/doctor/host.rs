@@ -260,7 +260,9 @@ async fn start_check(configuration: &Configuration) -> Option<StartCheck> {
         .kill_on_drop(true);
     Some(
         match world::timeout(START_CHECK_TIMEOUT, command.output()).await {
-            Ok(Ok(output)) if output.status.success() => StartCheck::Passed,
+            Ok(Ok(output)) if output.status.success() => {
+                passed(&String::from_utf8_lossy(&output.stdout))
+            }
             Ok(Ok(output)) => {
                 StartCheck::Refused(reported(&String::from_utf8_lossy(&output.stderr)))
             }
@@ -268,6 +270,21 @@ async fn start_check(configuration: &Configuration) -> Option<StartCheck> {
             Err(late) => not_run(format!("{service} config check: {late}")),
         },
     )
+}
+
+/// Reads what a successful `config check` has printed.
+fn passed(text: &str) -> StartCheck {
+    let warnings: Vec<&str> = text
+        .lines()
+        .filter_map(|it| it.strip_prefix("warning: "))
+        .collect();
+    match warnings.is_empty() {
+        true => StartCheck::Passed,
+        false => StartCheck::Warned(
+            Failure::new(ExitCode::Error, warnings.join("; "))
+                .hint("correct the setting; the root must pin changed rules of the sentinel"),
+        ),
+    }
 }
 
 /// Reads the failure that a process has printed: see [`Failure`].
@@ -324,5 +341,12 @@ mod tests {
         };
         assert!(denied(io::ErrorKind::PermissionDenied));
         assert!(!denied(io::ErrorKind::StorageFull));
+    }
+
+    #[test]
+    fn reports_the_warnings_of_a_check_that_passes() {
+        assert!(matches!(passed("ok: n1\n"), StartCheck::Passed));
+        let warned = passed("ok: n1\nwarning: no effect\n");
+        assert!(matches!(warned, StartCheck::Warned(it) if it.text == "no effect"));
     }
 }

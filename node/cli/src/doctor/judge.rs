@@ -93,6 +93,8 @@ pub(super) enum Readiness {
 #[derive(Debug)]
 pub(super) enum StartCheck {
     Passed,
+    /// The service starts, but a setting has no effect.
+    Warned(Failure),
     Refused(Failure),
     /// It could not be asked.
     NotRun(Failure),
@@ -240,6 +242,7 @@ fn listener(facts: &HostFacts, listener: &Listener) -> Option<Trouble> {
 fn start(facts: &HostFacts) -> Option<Trouble> {
     match facts.start.as_ref()? {
         StartCheck::Passed => None,
+        StartCheck::Warned(failure) => Some(of_failure(facts, Severity::Soon, failure)),
         StartCheck::Refused(failure) => Some(of_failure(facts, Severity::Broken, failure)),
         StartCheck::NotRun(failure) => Some(of_failure(facts, Severity::Unknown, failure)),
     }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_journal::decide::origin_is_sound;
 use redlatch_journal::webauthn::{CREDENTIAL_ID_LEN_MAX, CredentialKey};
+use redlatch_link::prefix::Realms;
 use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
 use redlatch_types::records::{AttestationClass, ORGANISM_REALM, Text};
 use redlatch_types::{Digest, Name};
@@ -209,11 +210,21 @@ fn term_problems(plan: &Plan) -> Vec<String> {
     problems
 }
 
-/// Rules with which the sentinel would stop every landing, or every repair of the organism.
+/// Rules that match nothing, or with which the sentinel would stop every landing or every repair of the organism.
 fn sentinel_problems(plan: &Plan) -> Vec<String> {
     let (allowed, forbidden) = (&plan.sentinel.allowed, &plan.sentinel.forbidden);
     let mut problems = Vec::new();
+    let repositories = plan.repositories.iter().map(|it| it.as_str());
+    let realms = allowed.iter().filter_map(|it| Some(it.split_once(':')?.0));
+    let realms = Realms::default()
+        .with_repositories(repositories.clone())
+        .only(realms.chain(repositories));
     for rule in allowed.iter().chain(forbidden) {
+        problems.extend(
+            realms
+                .flaw(rule)
+                .map(|it| format!("the sentinel's rule {it}")),
+        );
         let parts = rule.split_once(':');
         if !parts.is_some_and(|(realm, prefix)| Name::new(realm).is_ok() && !prefix.is_empty()) {
             problems.push(format!(
@@ -620,6 +631,10 @@ pub(crate) mod tests {
             (
                 |it| it.sentinel.forbidden.push("organism:k".into()),
                 "must allow organism:keys",
+            ),
+            (
+                |it| it.sentinel.forbidden.push("demo:release/*".into()),
+                "write \"demo:refs/heads/release/\"",
             ),
             (
                 |it| it.sentinel.allowed.push("demo".into()),

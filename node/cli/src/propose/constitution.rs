@@ -83,7 +83,40 @@ pub(super) fn edited(
 ) -> Result<ConstitutionV1, Failure> {
     let usage = |what: String| Failure::new(ExitCode::Usage, format!("{}: {what}", path.display()));
     let edited: Edited = config::load(&Sources::none().file(path))?;
-    edited.apply(current, now).map_err(usage)
+    let next = edited.apply(current, now).map_err(usage)?;
+    // A prefix that is already in force must not block another amendment.
+    let in_force = flaws(current);
+    for flaw in flaws(&next) {
+        if !in_force.contains(&flaw) {
+            return Err(usage(flaw));
+        }
+        output::note(&format!("warning: {flaw}"));
+    }
+    Ok(next)
+}
+
+/// Says which prefixes of a constitution match nothing.
+fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
+    let (reserved, clauses) = (&constitution.mission_refs, &constitution.policy_clauses);
+    let known = || {
+        clauses
+            .iter()
+            .flat_map(|it| &it.resource_environment_scope)
+            .chain(reserved)
+    };
+    let of_missions = parse::flaws(reserved, &[ActionClass::Land], known());
+    let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));
+    let of_clauses = clauses.iter().flat_map(|clause| {
+        let flaws = parse::flaws(
+            &clause.resource_environment_scope,
+            &clause.action_classes,
+            known(),
+        );
+        flaws
+            .into_iter()
+            .map(|it| format!("clause {}: {it}", clause.clause_id))
+    });
+    of_missions.chain(of_clauses).collect()
 }
 
 impl Edited {
@@ -182,8 +215,7 @@ impl RelyingParty {
 }
 
 fn scopes_of(scopes: &[ResourceScope]) -> Vec<String> {
-    let written = |it: &ResourceScope| format!("{}:{}", it.repository, it.ref_prefix);
-    scopes.iter().map(written).collect()
+    scopes.iter().map(parse::written).collect()
 }
 
 fn texts_of<T: ToString>(values: &[T]) -> Vec<String> {
@@ -272,5 +304,22 @@ mod tests {
             fault.contains("\"fly\"") && fault.contains("land"),
             "{fault}"
         );
+    }
+
+    #[test]
+    fn refuses_a_new_prefix_that_matches_nothing_but_not_one_in_force() {
+        let current = current();
+        let mut typed = Edited::of(&current);
+        typed.mission_refs = vec!["demo:main".into()];
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("constitution.toml");
+        std::fs::write(&file, config::print(&typed).expect("printed")).expect("written");
+        let failure = edited(&file, &current, 0).expect_err("it reserves nothing");
+        assert!(
+            failure.text.ends_with("write \"demo:refs/heads/main\""),
+            "{failure}"
+        );
+        let flawed = typed.apply(&current, 0).expect("read");
+        edited(&file, &flawed, 0).expect("only a warning");
     }
 }

@@ -1,7 +1,8 @@
 //! Parsers for the argument values of `redlatch propose`.
 
+use redlatch_link::prefix::Realms;
 use redlatch_link::text::pasted_id;
-use redlatch_types::records::{OutcomeKind, ResourceScope, Text};
+use redlatch_types::records::{ActionClass, OutcomeKind, ResourceScope, Text};
 use redlatch_types::{Bytes, Name, PublicKey};
 
 use crate::pasted;
@@ -26,6 +27,25 @@ pub(super) fn scope(text: &str) -> Result<ResourceScope, String> {
         repository: Name::new(realm).map_err(|error| error.to_string())?,
         ref_prefix: Text::new(path).map_err(|error| error.to_string())?,
     })
+}
+
+/// A scope as people write it.
+pub(super) fn written(scope: &ResourceScope) -> String {
+    format!("{}:{}", scope.repository, scope.ref_prefix)
+}
+
+/// Says which scopes for these actions match nothing. The `known` scopes tell which realms are repositories.
+pub(super) fn flaws<'a>(
+    scopes: &'a [ResourceScope],
+    actions: &[ActionClass],
+    known: impl Iterator<Item = &'a ResourceScope>,
+) -> Vec<String> {
+    let rules: Vec<String> = scopes.iter().chain(known).map(written).collect();
+    let landed_on = scopes.iter().filter(|_| actions == [ActionClass::Land]);
+    let realms = Realms::of_rules(rules.iter().map(String::as_str))
+        .with_repositories(landed_on.map(|it| it.repository.as_str()));
+    let own = rules.iter().take(scopes.len());
+    own.filter_map(|it| realms.flaw(it)).collect()
 }
 
 /// Parses the outcome that a person reports. `outcome_unknown` is not allowed, because it is what must be resolved.
@@ -61,5 +81,18 @@ mod tests {
         assert_eq!(hexadecimal("00ff"), Ok(Bytes(vec![0, 255])));
         assert!(hexadecimal("0").is_err() && hexadecimal("0x").is_err());
         assert!(public_key("00").is_err());
+    }
+
+    #[test]
+    fn takes_a_realm_for_a_repository_by_the_actions_or_by_other_scopes() {
+        let typed = [scope("demo:main").expect("a scope")];
+        let known = [scope("demo:refs/heads/").expect("a scope")];
+        let (land, both) = (
+            [ActionClass::Land],
+            [ActionClass::Land, ActionClass::ReleasePromote],
+        );
+        assert!(flaws(&typed, &land, [].iter())[0].ends_with("\"demo:refs/heads/main\""));
+        assert_eq!(flaws(&typed, &both, known.iter()).len(), 1);
+        assert_eq!(flaws(&typed, &both, [].iter()).len(), 0);
     }
 }
