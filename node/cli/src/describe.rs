@@ -292,7 +292,7 @@ pub(crate) fn word(event_view: &EventView) -> String {
 pub(crate) fn line(event_view: &EventView) -> String {
     let fields = fields(event_view);
     let words = fields.iter().map(|(name, text)| {
-        let value = escape::value(text);
+        let value = escape::field(name, text);
         match value.contains(' ') {
             // A quotation mark in the text must not end the value.
             true => format!("{name}=\"{}\"", value.replace('"', "\\\"")),

@@ -1,12 +1,15 @@
 //! Shows text for what it is. Every text for people passes through this module; JSON keeps the exact text.
 //!
-//! | in the text | shown |
-//! |---|---|
-//! | control characters, direction marks, characters without a width, unusual blanks | as `\u{202e}` |
-//! | a letter of another script inside a word, or one that looks like an ASCII letter in a name | as `\u{430}` |
-//! | a word in one script, such as Cyrillic or Japanese | unchanged |
+//! | in the text | in names, refs and commands | in prose |
+//! |---|---|---|
+//! | control characters, direction marks, characters without a width | as `\u{202e}` | the same |
+//! | a letter of another script that looks like ASCII, inside a Latin word | as `\u{430}` | the same |
+//! | other characters that look like ASCII, such as Turkish `ı` or a dash | as `\u{131}` | unchanged |
+//! | unusual blanks, accents on their own, joiners | as `\u{a0}` | unchanged where spelling uses them |
+//! | a word in one script, such as Cyrillic or Japanese | unchanged | unchanged |
 //!
-//! Which characters look alike is defined by [UTS 39](https://www.unicode.org/reports/tr39/).
+//! A word of prose that has the form of a ref, a path or an address counts as a name. Which characters look alike is
+//! defined by [UTS 39](https://www.unicode.org/reports/tr39/).
 
 use unicode_security::{MixedScript, skeleton};
 
@@ -16,41 +19,86 @@ const BLANKS_MAX: usize = 8;
 /// Follows a symbol that is to be shown as an emoji.
 const EMOJI_FORM: char = '\u{fe0f}';
 
-/// Escapes each line of a text. Escaping a text twice changes nothing.
+/// Most accents that prose may stack on one letter. More would be drawn over the lines nearby.
+const ACCENTS_MAX: usize = 3;
+
+/// The last words of the names of fields and columns that hold prose.
+const PROSE_FIELDS: [&str; 20] = [
+    "acceptance",
+    "access",
+    "author",
+    "cause",
+    "claim",
+    "claimed",
+    "committer",
+    "declined",
+    "fallbacks",
+    "goal",
+    "message",
+    "note",
+    "objective",
+    "question",
+    "readiness",
+    "reason",
+    "reset",
+    "tools",
+    "why",
+    "work",
+];
+
+/// Escapes each line of a text in sentences. Escaping a text twice changes nothing.
 pub(crate) fn lines(text: &str) -> String {
-    // A wrapped text may have a line whose few letters all look like ASCII letters. So judge the whole text.
-    let imitates_ascii = imitates_ascii(text);
-    let lines = text.split('\n').map(|it| escape(it, imitates_ascii));
+    let lines = text.split('\n').map(prose_line);
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Escapes one line. A line break becomes an escape too.
+/// Escapes one line of code, or of other text in which every character counts. A line break becomes an escape too.
 pub(crate) fn line(text: &str) -> String {
-    escape(text, imitates_ascii(text))
-}
-
-/// Escapes one line of a text. `imitates_ascii` is about the whole text.
-fn escape(text: &str, imitates_ascii: bool) -> String {
-    if text.bytes().all(|it| matches!(it, b' '..=b'~')) {
+    if is_plain(text) {
         return text.to_owned();
     }
+    let imitates_ascii = imitates_ascii(text);
     let mut shown = String::with_capacity(text.len());
     for token in text.split_inclusive(' ') {
         // A word of another script is suspicious only beside ASCII letters, or if nothing else is in that script.
         let is_near_ascii = imitates_ascii || has_ascii_letter(token);
-        for word in token.split_inclusive(|it: char| !it.is_alphanumeric()) {
+        for word in words(token) {
             push_word(&mut shown, word, is_near_ascii);
         }
     }
     shown
 }
 
-/// Escapes a value that is printed beside others. Also escapes blanks that pad it, or that end it.
+/// Escapes a name, a ref or a command that is printed beside other values.
 pub(crate) fn value(text: &str) -> String {
+    without_padding(&line(text))
+}
+
+/// Escapes prose that is printed beside other values. A line break becomes an escape too.
+pub(crate) fn prose(text: &str) -> String {
+    without_padding(&prose_line(text))
+}
+
+/// Escapes the value of a field or column: as [`prose`] if its name says so, or else as a [`value`].
+pub(crate) fn field(name: &str, text: &str) -> String {
+    match holds_prose(name) {
+        true => prose(text),
+        false => value(text),
+    }
+}
+
+/// Whether the field or column with this name holds prose.
+pub(crate) fn holds_prose(name: &str) -> bool {
+    let last = name.rsplit([' ', '_']).next().unwrap_or_default();
+    PROSE_FIELDS.iter().any(|it| it.eq_ignore_ascii_case(last))
+}
+
+/// Escapes blanks that pad a value, or that end it.
+fn without_padding(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut blanks = 0;
-    for it in line(text).chars() {
-        blanks = if it == ' ' { blanks + 1 } else { 0 };
+    for it in text.chars() {
+        blanks = if it.is_whitespace() { blanks + 1 } else { 0 };
         push(&mut shown, it, blanks > BLANKS_MAX);
     }
     if shown.ends_with(' ') {
@@ -58,6 +106,81 @@ pub(crate) fn value(text: &str) -> String {
         push(&mut shown, ' ', true);
     }
     shown
+}
+
+fn is_plain(text: &str) -> bool {
+    text.bytes().all(|it| matches!(it, b' '..=b'~'))
+}
+
+/// The words of a token, each with the character that ends it.
+fn words(token: &str) -> impl Iterator<Item = &str> {
+    token.split_inclusive(|it: char| !it.is_alphanumeric())
+}
+
+fn prose_line(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for token in text.split_inclusive(' ') {
+        match is_plain(token) || is_like_a_name(token) {
+            true => shown.push_str(&line(token)),
+            false => push_prose(&mut shown, token),
+        }
+    }
+    shown
+}
+
+/// Whether a token has the form of a ref, a path, a file name, an address or an option.
+fn is_like_a_name(token: &str) -> bool {
+    let plain = |it: char| match looks_like_separator(it) {
+        true => shape(it),
+        false => it.to_string(),
+    };
+    let token: String = token.chars().map(plain).collect();
+    let mut after_dots = token.split('.').skip(1);
+    has_ascii_letter(&token)
+        && (token.starts_with('/')
+            || token.starts_with("--")
+            || token.contains(['_', '@', '=', '`'])
+            || token.matches('/').count() > 1
+            || after_dots.any(|it| it.starts_with(|it: char| it.is_ascii_lowercase())))
+}
+
+/// Appends a token of prose. Escapes only what no language spells this way.
+fn push_prose(shown: &mut String, token: &str) {
+    let mut accents = 0;
+    for word in words(token) {
+        let is_disguised = has_ascii_letter(word) && mixes_scripts(word);
+        for it in word.chars() {
+            accents = if is_accent(it) { accents + 1 } else { 0 };
+            let before = shown.chars().next_back().unwrap_or(' ');
+            let is_escaped = match is_hidden(it) {
+                true => accents > ACCENTS_MAX || !is_spelling(before, it),
+                false => {
+                    is_disguised && !it.is_ascii() && it.is_alphabetic() && looks_like_ascii(it)
+                }
+            };
+            push(shown, it, is_escaped);
+        }
+    }
+}
+
+/// Whether prose needs a [hidden](is_hidden) character after the character `before`.
+fn is_spelling(before: char, it: char) -> bool {
+    match it {
+        // No-break, thin and ideographic blanks.
+        '\u{a0}' | '\u{2009}' | '\u{202f}' | '\u{3000}' => !before.is_whitespace(),
+        // Joiners shape the letters of Arabic and Indic scripts, and combine emoji.
+        '\u{200c}' | '\u{200d}' => {
+            matches!(before, '\u{620}'..='\u{dff}' | EMOJI_FORM)
+                || before > '\u{25ff}' && is_symbol(before)
+        }
+        EMOJI_FORM => is_symbol(before),
+        _ => is_accent(it) && (before.is_alphabetic() || is_accent(before)),
+    }
+}
+
+/// Whether the character is an accent on its own, which is drawn over the letter before it.
+fn is_accent(it: char) -> bool {
+    matches!(it, '\u{300}'..='\u{34e}' | '\u{350}'..='\u{36f}')
 }
 
 fn push_word(shown: &mut String, word: &str, is_near_ascii: bool) {
@@ -205,13 +328,40 @@ mod tests {
     }
 
     #[test]
-    fn a_wrapped_text_stays_readable() {
-        // "disk" and "resource" in Russian. All letters of the second word look like ASCII letters.
-        let disk = "\u{434}\u{438}\u{441}\u{43a}";
-        let resource = "\u{440}\u{435}\u{441}\u{443}\u{440}\u{441}";
-        let text = format!("{disk}\n{resource}");
-        assert_eq!(lines(&text), text);
-        assert_eq!(lines("\u{430}\n\u{441}"), "\\u{430}\n\\u{441}");
+    fn prose_keeps_its_spelling() {
+        for text in [
+            "Kullan\u{131}c\u{131} giri\u{15f}i/\u{e7}\u{131}k\u{131}\u{15f}\u{131}.",
+            // Persian with a non-joiner, and a Russian word whose letters all look like ASCII letters.
+            "\u{645}\u{6cc}\u{200c}\u{62e}\u{648}\u{627}\u{647}\u{645}",
+            "\u{440}\u{435}\u{441}\u{443}\u{440}\u{441}",
+            "Sort A\u{2013}Z below 5\u{3bc}s",
+            "Cafe\u{301} ouvert\u{a0}!",
+            "\u{66f4}\u{65b0}\u{3000}API\u{ff1a}\u{3059}\u{308b}",
+            "\u{1f469}\u{200d}\u{1f4bb} \u{26a0}\u{fe0f}",
+        ] {
+            assert_eq!(field("GOAL", text), text);
+            assert_eq!(lines(text), text);
+        }
+    }
+
+    #[test]
+    fn prose_hides_nothing_and_disguises_no_name() {
+        for (raw, shown) in [
+            ("a\u{1b}[2K\u{202e}b\nc", "a\\u{1b}[2K\\u{202e}b\\u{a}c"),
+            ("ma\u{200c}in m\u{430}in", "ma\\u{200c}in m\\u{430}in"),
+            ("on refs/heads/ma\u{131}n", "on refs/heads/ma\\u{131}n"),
+            ("refs\u{2215}heads/a", "refs\\u{2215}heads/a"),
+            ("see g\u{131}t.example", "see g\\u{131}t.example"),
+            ("a\u{3000}\u{3000}b", "a\u{3000}\\u{3000}b"),
+            (
+                "a\u{301}\u{301}\u{301}\u{301}",
+                "a\u{301}\u{301}\u{301}\\u{301}",
+            ),
+        ] {
+            assert_eq!(prose(raw), shown);
+            assert_eq!(lines(shown), shown, "escaping twice changes nothing");
+        }
+        assert_eq!(field("command", "rm ma\u{131}n"), "rm ma\\u{131}n");
     }
 
     #[test]

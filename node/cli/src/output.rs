@@ -140,8 +140,12 @@ pub(crate) fn json<T: Answer>(answer: &T) -> String {
 
 /// A table with aligned columns. Escapes each cell.
 pub(crate) fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
-    let escaped =
-        |row: &Vec<String>| -> Vec<String> { row.iter().map(|cell| escape::value(cell)).collect() };
+    let escaped = |row: &Vec<String>| -> Vec<String> {
+        let cells = headings.iter().zip(row);
+        cells
+            .map(|(name, cell)| escape::field(name, cell))
+            .collect()
+    };
     let rows: Vec<Vec<String>> = rows.iter().map(escaped).collect();
     let mut widths: Vec<usize> = headings.iter().map(|heading| heading.len()).collect();
     for row in &rows {
@@ -169,7 +173,7 @@ pub(crate) fn lines(pairs: &[(&str, String)]) -> String {
     let width = pairs.iter().map(|(key, _)| key.len()).max().unwrap_or(0);
     pairs
         .iter()
-        .map(|(key, value)| format!("{key:width$}  {}\n", escape::value(value)))
+        .map(|(key, value)| format!("{key:width$}  {}\n", escape::field(key, value)))
         .collect()
 }
 

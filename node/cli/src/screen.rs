@@ -194,7 +194,7 @@ pub(crate) fn sorted(summary: &str) -> (Vec<Fact<'_>>, Vec<Fact<'_>>, Vec<Fact<'
 /// Appends a fact, broken into lines of at most `columns`. Further lines begin with `indent`. The first line has room
 /// for the same indent.
 fn push_wrapped(shown: &mut String, (name, value): Fact<'_>, indent: &str, columns: usize) {
-    let text = format!("{name}: {}", escape::value(value));
+    let text = format!("{name}: {}", escape::field(name, value));
     let mut column = indent.len();
     for word in text.split_inclusive(' ') {
         let is_too_long = column + width(word.trim_end()) > columns;

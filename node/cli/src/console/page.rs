@@ -128,7 +128,7 @@ pub(super) fn fact(name: &str, value: &str) -> Markup {
     html! {
         div.fact {
             dt { (name) }
-            dd { (escape::value(value)) }
+            dd { (escape::field(name, value)) }
         }
     }
 }
@@ -144,11 +144,22 @@ pub(super) fn free_text(author: &str, texts: &[(&str, &str)]) -> Markup {
                 @for (name, text) in texts {
                     div.fact {
                         dt { (name) }
-                        dd { (escape::lines(text)) }
+                        dd { (escaped_lines(name, text)) }
                     }
                 }
             }
         }
+    }
+}
+
+fn escaped_lines(name: &str, text: &str) -> String {
+    match escape::holds_prose(name) {
+        true => escape::lines(text),
+        false => text
+            .split('\n')
+            .map(escape::line)
+            .collect::<Vec<_>>()
+            .join("\n"),
     }
 }
 
