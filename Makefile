@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help build release test demo check fix sim explore fuzz bench package
+.PHONY: help build release test interop demo check fix sim explore fuzz bench package
 
 ARGS ?=
 SEEDS ?=
@@ -21,6 +21,10 @@ release: ## builds the binaries that the packages contain, in the release profil
 test: ## runs all tests: the ordinary ones, then the simulated world
 	@deploy/prerequisites.sh --tests
 	@deploy/test.sh
+
+interop: ## runs the tests with outside programs that the distribution lacks
+	@deploy/prerequisites.sh --tests
+	@deploy/interop.sh
 
 demo: ## shows the product's main job on real processes (ARGS="...": options of the demo)
 	@deploy/prerequisites.sh

@@ -1,5 +1,7 @@
 //! Installs the gate in a bare repository: its git hooks, and the git settings that they need.
 
+mod forge;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -42,6 +44,7 @@ const SETTINGS: [(&str, &str); 9] = [
 /// # Errors
 /// [`GateError`]. Hooks of other programs are never overwritten.
 pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), GateError> {
+    forge::refuse(repository)?;
     let opened = Repository::open(repository)?;
     let folder = &opened.folder;
     Account::of(folder)?.check_version().await?;
@@ -67,6 +70,7 @@ pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), Gate
 /// # Errors
 /// [`GateError`] that names the difference.
 pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateError> {
+    forge::refuse(repository)?;
     let repository = Repository::open(repository)?;
     // Earlier releases installed neither this setting nor its hook.
     let requires_hook = !setting(&repository.folder, closed::SETTING)?.is_empty();
@@ -130,7 +134,7 @@ fn refuse_foreign(hook: &Path) -> Result<(), GateError> {
         _ => {
             let text = format!("{} exists, and redlatch did not write it", hook.display());
             Err(Failure::new(ExitCode::Usage, text)
-                .hint("move that hook away, then run redlatch gate install again")
+                .hint("if no forge manages this repository, move that hook away, then run redlatch gate install again")
                 .into())
         }
     }

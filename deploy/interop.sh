@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Runs the tests in tests/interop, which need programs that the distribution lacks. micromamba installs these programs
+# from conda-forge into the target directory, once. `make interop` runs this file.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+cd "$REDLATCH_ROOT"
+
+gitea=1.25.5
+programs="$CARGO_TARGET_DIR/interop/gitea-$gitea"
+if [ ! -x "$programs/bin/gitea" ]; then
+    if ! command -v micromamba >/dev/null 2>&1; then
+        echo "interop: micromamba is missing: install it from https://mamba.readthedocs.io" >&2
+        exit 2
+    fi
+    # Gitea uses the git of this system.
+    micromamba create --quiet --yes --prefix "$programs" --channel conda-forge --no-deps "gitea=$gitea"
+fi
+
+# The same selection as in deploy/test.sh, so that nothing is compiled twice.
+cargo build --workspace --exclude redlatch-sim --bins --tests
+export PATH="$CARGO_TARGET_DIR/debug:$programs/bin:$PATH"
+passed=0 failed=0
+for test in tests/interop/*.sh; do
+    if "$test"; then
+        passed=$((passed + 1))
+    else
+        failed=$((failed + 1))
+        echo "interop: $test failed" >&2
+    fi
+done
+echo "interop: $passed passed, $failed failed"
+[ "$failed" -eq 0 ]
