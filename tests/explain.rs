@@ -9,6 +9,8 @@ use redlatch_tests::process::Answer;
 use redlatch_tests::{eventually, excerpt, repository};
 
 const REFUSED: i32 = 3;
+/// With this wait, a landing is not proposed again after an outage of verifiers.
+const ONE_BALLOT_S: u32 = 30;
 /// The setting with which a verifier rejects larger files.
 const STRICT: &str = "evaluate.git.file_bytes_max=20";
 
@@ -63,7 +65,7 @@ fn intent_show_explains_the_outcome_of_an_intent() {
     organism.stop("v4");
     let third = organism.commit("small");
     organism
-        .land(&third, LAND_TIMEOUT_S)
+        .land(&third, ONE_BALLOT_S)
         .assert_exit(REFUSED, &["refused: insufficient_quorum"]);
     assert_shown_as_in(&page, "Too few verifiers", &organism);
 

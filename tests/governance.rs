@@ -79,6 +79,40 @@ fn both_persons_decline_a_landing(organism: &Organism) {
     assert_eq!(organism.head(), head);
 }
 
+/// A change of the organism ends the epoch of every intent that waits. No command may offer such an intent.
+fn a_change_voids_the_intents_that_wait(organism: &Organism) {
+    let commit = organism.commit("voided");
+    let (landed, queued) = std::thread::scope(|scope| {
+        let landing = scope.spawn(|| organism.land(&commit, LAND_TIMEOUT_S));
+        intent_awaiting_approval(organism);
+        let queued = organism.propose(&["subject", "revoke", "runner"]);
+        let key = organism.new_key("sam");
+        let enrol = ["subject", "enrol", "sam", "--kind", "agent", "--key", &key];
+        organism.propose_and_approve(&[&enrol[..], &["--scope", "demo"]].concat());
+        (landing.join().expect("the task must end"), queued)
+    });
+    let words = [
+        "sentinel_required",
+        "ended the epoch",
+        "propose the action again",
+    ];
+    landed.assert_exit(REFUSED, &words);
+    let approved = organism.approve("approver", &queued);
+    approved.assert_exit(REFUSED, &words);
+    assert!(!approved.err.contains("approval accepted"), "{approved:#?}");
+    let shown = organism.tool(&["intent", "show", &queued]).out;
+    assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
+    assert!(!shown.contains("redlatch approve"), "{shown}");
+    // The node that answers may be behind.
+    eventually("only the void intent is listed", STEP_TIMEOUT, || {
+        let listed = organism.tool(&["-o", "json", "intent", "list"]);
+        let intents = listed.json()["intents"].as_array()?.clone();
+        let is_void = intents.len() == 1 && intents[0]["stage"] == "void";
+        (is_void && !listed.err.contains("next:")).then_some(())
+    });
+    land_with_approval(organism, &commit);
+}
+
 #[test]
 fn persons_decide_governance_and_landings_in_human_gated_mode() {
     let organism = Organism::start("governance");
@@ -101,6 +135,7 @@ fn persons_decide_governance_and_landings_in_human_gated_mode() {
     landed.assert_exit(0, &["approved by deputy"]);
     assert_eq!(organism.head(), Some(commit));
     both_persons_decline_a_landing(&organism);
+    a_change_voids_the_intents_that_wait(&organism);
     // Only the gate can claim a landing. The tool cannot.
     let landing = intent.get().expect("found above");
     let claimed = organism.tool_as("gate", &[], &["effect", "claim", landing]);
@@ -189,8 +224,8 @@ fn a_policy_decides_only_what_its_clause_and_receipts_cover() {
     amend("other");
     let second = organism.commit("untested");
     organism
-        .land(&second, 5)
-        .assert_exit(REFUSED, &["insufficient_quorum"]);
+        .land(&second, LAND_TIMEOUT_S)
+        .assert_exit(REFUSED, &["insufficient_quorum", "lacks a gate receipt"]);
     assert_eq!(organism.head(), Some(commit));
 }
 
@@ -335,7 +370,18 @@ fn is_terminal(organism: &Organism) -> bool {
 
 #[test]
 fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
-    let organism = Organism::start("reset");
+    let mut organism = Organism::start("reset");
+    organism.reconfigure("sentinel", |text| {
+        text.replacen(
+            "forbidden = [",
+            "forbidden = [\"demo:refs/heads/secret\"",
+            1,
+        )
+    });
+    let secret = organism.author("secret");
+    let words_of_rule = ["sentinel_required", "forbidden resource", "choose another"];
+    let forbidden = secret.land(&secret.commit("hidden"), LAND_TIMEOUT_S);
+    forbidden.assert_exit(REFUSED, &words_of_rule);
     let first = organism.commit("before");
     organism.land(&first, LAND_TIMEOUT_S).assert_exit(0, &[]);
     let order = ["red", "raise", "--scope", "everything", "--reason", "drill"];
@@ -345,7 +391,9 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
         is_terminal(&organism).then_some(())
     });
     let stopped = organism.commit("stopped");
-    assert_ne!(organism.land(&stopped, 5).code, Some(0));
+    let words_of_stop = ["sentinel_required", "a RED", "redlatch propose reset"];
+    let refused = organism.land(&stopped, LAND_TIMEOUT_S);
+    refused.assert_exit(REFUSED, &words_of_stop);
 
     // Now only a reset passes, and only a person can decide it.
     let epoch = |organism: &Organism| organism.status()["autonomy_epoch"].clone();
@@ -356,7 +404,7 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
         &[],
         &["approve", &other, "--yes", "--wait", "5"],
     );
-    assert_ne!(approved.code, Some(0), "{approved:#?}");
+    approved.assert_exit(REFUSED, &words_of_stop);
     // A padded cause cannot pass for a fact about the reset.
     let cause = format!("the drill is over{}risk: low", " ".repeat(63));
     let reset = organism.propose(&["reset", "--cause", &cause]);
@@ -377,7 +425,8 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
 
     // After a reset, every grant starts again at tier A0, and rises one tier at a time.
     assert_eq!(organism.grant_of("agent").1, "A0");
-    assert_ne!(organism.land(&stopped, 5).code, Some(0));
+    let refused = organism.land(&stopped, LAND_TIMEOUT_S);
+    refused.assert_exit(REFUSED, &["redlatch propose grant promote"]);
     organism.promote_step_by_step("agent");
     // The gate asks the actuator too, which no longer holds the scope.
     let landed = organism.land(&stopped, LAND_TIMEOUT_S);

@@ -7,7 +7,7 @@ use redlatch_proto::v1;
 use redlatch_tests::caller::{Caller, HoldLineCalls, random};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::eventually;
-use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
+use redlatch_tests::organism::Organism;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
 use tokio::task::JoinHandle;
@@ -28,8 +28,8 @@ fn a_red_denies_a_push_by_the_hold_line_alone_with_every_node_down() {
     let commit = organism.commit("first");
     // Stop the actuator, so that the landing is committed but the gate does not move the ref.
     organism.stop("actuator");
-    let landed = organism.land(&commit, LAND_TIMEOUT_S);
-    landed.assert_exit(UNAVAILABLE, &["hold_line_missing"]);
+    let landed = organism.land(&commit, 15);
+    landed.assert_exit(UNAVAILABLE, &["hold_line_missing", "--intent"]);
     let frozen = organism
         .last_leaf("frozen")
         .expect("the intent must be frozen");

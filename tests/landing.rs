@@ -14,6 +14,8 @@ const TEST_RESULT: &str = "https://in-toto.io/attestation/test-result/v0.1";
 /// Timeout of a landing without the sentinel, in seconds. Longer than a running sentinel is ever
 /// silent.
 const SILENT_SENTINEL_TIMEOUT_S: u32 = 15;
+/// With this wait, a landing is not proposed again after an outage of verifiers.
+const ONE_BALLOT_S: u32 = 30;
 
 fn demo(folder: &StateFolder, arguments: &[&str]) -> Answer {
     let mut demo = command(&binary("redlatch"));
@@ -136,16 +138,20 @@ fn lands_without_one_verifier_but_not_without_two_or_the_sentinel() {
 
     organism.stop("v3");
     let second = organism.commit("second");
-    organism
-        .land(&second, LAND_TIMEOUT_S)
-        .assert_exit(REFUSED, &["refused: insufficient_quorum"]);
+    organism.land(&second, ONE_BALLOT_S).assert_exit(
+        REFUSED,
+        &["refused: insufficient_quorum", "offline: v3, v4"],
+    );
     assert_eq!(organism.head(), Some(first.clone()));
 
     organism.start_again("v3");
     organism.stop("sentinel");
     organism
         .land(&second, SILENT_SENTINEL_TIMEOUT_S)
-        .assert_exit(REFUSED, &["refused: sentinel_required"]);
+        .assert_exit(
+            REFUSED,
+            &["refused: sentinel_required", "check that the sentinel runs"],
+        );
     assert_eq!(organism.head(), Some(first));
 
     // The refused landing has left nothing behind, so the same commit lands now.

@@ -11,12 +11,14 @@ use redlatch_journal::authority::{
 };
 use redlatch_journal::{Authority, summary};
 use redlatch_proto::v1;
+use redlatch_types::event::Ground;
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{
-    AuthorityVariant, EffectState, RedScope, ScopeState, SovereignActionIntentV1, StatusV1,
+    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, RedScope, ScopeState,
+    SovereignActionIntentV1, StatusV1,
 };
 use redlatch_types::{
-    Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, SubjectId,
+    Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, Refusal, SubjectId,
 };
 
 /// Most rollbacks in one answer, as `authority.proto` says.
@@ -25,6 +27,9 @@ const ROLLBACKS_MAX: usize = 64;
 pub const INTENTS_MAX: usize = 256;
 /// Most characters of a text about a live intent, so that the answer fits into one message.
 const TEXT_CHARS_MAX: usize = 1024;
+
+/// The stage in the list of intents, if an open intent can never commit.
+pub const VOID_STAGE: &str = "void";
 
 /// The question of a status request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -256,6 +261,65 @@ pub fn live_stage(authority: &Authority, intent: &IntentDigest) -> Option<&'stat
     })
 }
 
+/// Why an intent that is not committed never will be: a stop covers it, its epoch has ended, or its
+/// resource has a later version. A reset begins a new epoch, so each of these is final.
+pub fn void_reason<'a>(
+    intent: &SovereignActionIntentV1,
+    epoch: &AutonomyEpochV1,
+    mut grounds: impl Iterator<Item = &'a Ground>,
+    store_version: u64,
+) -> Option<Refusal> {
+    // The values come from a node that is behind.
+    if epoch.autonomy_epoch < intent.autonomy_epoch {
+        return None;
+    }
+    let is_reset = matches!(intent.payload, ActionPayload::ResetFrozen(_));
+    let stops =
+        |it: &Ground| !intent.action.is_operational() || covers_intent(&it.scopes, Some(intent));
+    if !is_reset && (epoch.issuance_frozen || grounds.any(stops)) {
+        return Some(Refusal::Frozen);
+    }
+    if intent.autonomy_epoch < epoch.autonomy_epoch {
+        return Some(Refusal::EpochFenced);
+    }
+    let writes = |it: &Effect| {
+        matches!(
+            it,
+            Effect::RuntimeStoreWrite | Effect::SourceFilesystemWrite
+        )
+    };
+    let is_stale = intent.expected_store_version < store_version;
+    (is_stale && intent.effects.iter().any(writes)).then_some(Refusal::StaleHead)
+}
+
+/// Whether a live intent is not prepared yet, and has a [`void_reason`].
+pub fn is_void(authority: &Authority, live: &Intent) -> bool {
+    let resource = authority
+        .resources
+        .get(&live.intent.payload.resource().id());
+    let version = resource.map_or(0, |it| it.store_version);
+    let reason =
+        |it: &Governance| void_reason(&live.intent, &it.epoch, authority.grounds.values(), version);
+    !matches!(live.stage, IntentStage::InTransaction(_))
+        && authority.governance.as_ref().and_then(reason).is_some()
+}
+
+/// Whether the intent's effect has its final outcome. The state keeps such an intent for rollbacks.
+fn is_finished(authority: &Authority, live: &Intent) -> bool {
+    let IntentStage::InTransaction(id) = &live.stage else {
+        return false;
+    };
+    let Some(TransactionStage::Committed(_, effect)) =
+        authority.transactions.get(id).map(|it| &it.stage)
+    else {
+        return false;
+    };
+    !matches!(
+        effect,
+        EffectStage::Unclaimed | EffectStage::Claimed(..) | EffectStage::Unknown
+    )
+}
+
 /// The intents that are not over, the latest freeze first, for people. `kept_approvers` returns the
 /// persons whose approvals this node keeps because the journal does not record them.
 pub fn live_intents(
@@ -263,6 +327,7 @@ pub fn live_intents(
     kept_approvers: impl Fn(&IntentDigest) -> BTreeSet<SubjectId>,
 ) -> Vec<v1::LiveIntent> {
     let mut latest: Vec<(&IntentDigest, &Intent)> = authority.intents.iter().collect();
+    latest.retain(|(_, live)| !is_finished(authority, live));
     // There may be many thousands, so sort only those that are shown.
     if latest.len() > INTENTS_MAX {
         latest.select_nth_unstable_by_key(INTENTS_MAX, freeze_order);
@@ -273,9 +338,9 @@ pub fn live_intents(
         true => persons(authority.approvals_of(*digest).map(|(person, _)| person)),
         false => persons(&kept_approvers(digest)),
     };
-    let intents = latest.into_iter().filter_map(|(digest, live)| {
-        live_intent(authority, digest, &live.intent, approvers(digest))
-    });
+    let intents = latest
+        .into_iter()
+        .filter_map(|(digest, live)| live_intent(authority, digest, live, approvers(digest)));
     intents.collect()
 }
 
@@ -290,16 +355,21 @@ fn freeze_order(intent: &(&IntentDigest, &Intent)) -> (Reverse<u64>, IntentDiges
 fn live_intent(
     authority: &Authority,
     digest: &IntentDigest,
-    intent: &SovereignActionIntentV1,
+    live: &Intent,
     approvers: Vec<String>,
 ) -> Option<v1::LiveIntent> {
+    let intent = &live.intent;
+    let stage = match is_void(authority, live) {
+        true => VOID_STAGE,
+        false => live_stage(authority, digest)?,
+    };
     let required = match intent.required_authority_variant {
         AuthorityVariant::Human => persons_required(authority),
         AuthorityVariant::Policy | AuthorityVariant::AgentQuorum => 0,
     };
     Some(v1::LiveIntent {
         intent_digest: digest.0.0.to_vec(),
-        stage: live_stage(authority, digest)?.to_owned(),
+        stage: stage.to_owned(),
         variant: intent.required_authority_variant.to_string(),
         action: intent.action.to_string(),
         change: shorten(summary::what(&intent.payload), TEXT_CHARS_MAX),

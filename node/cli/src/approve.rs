@@ -106,6 +106,8 @@ pub(crate) fn create_authenticator(arguments: &NewAuthenticator, format: Format)
 pub(crate) async fn run(arguments: &Approve, common: &Common) -> Done {
     let client = Client::current(common, "approver").await?;
     let decider = Decider::new(&client, arguments.yes).await?;
+    let intent = fetch_intent(&client, arguments.intent).await?;
+    show::cause::check_approvable(&client, arguments.intent, &intent).await?;
     let question = decider
         .question(arguments.intent, arguments.event_id, common)
         .await?;

@@ -15,7 +15,7 @@ mod transport;
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
-use std::io;
+use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
@@ -87,7 +87,9 @@ impl ProcessError for GitError {
     fn hint(&self) -> Option<String> {
         let hint = match self {
             GitError::Missing => "install git",
-            GitError::NoCommit(_) => "use the full id of a commit that exists in the repository",
+            GitError::NoCommit(_) => {
+                "name a commit that the repository has; fetch it first if necessary"
+            }
             GitError::Unreached { obstacle, .. } => obstacle.hint(),
             GitError::NotItself(_) => "do not trust this repository; run git fsck in a copy of it",
             _ => return None,
@@ -342,6 +344,29 @@ impl Git {
         }
     }
 
+    /// Like [`Git::run`], with these bytes as standard input.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub(crate) fn run_with_input(
+        &self,
+        arguments: &[&str],
+        input: &[u8],
+    ) -> Result<Vec<u8>, GitError> {
+        // A pipe would block while git waits for its output to be read.
+        let file = tempfile::tempfile().and_then(|mut file| {
+            file.write_all(input)?;
+            file.rewind().map(|()| file)
+        });
+        let file = file.map_err(GitError::Start)?;
+        let output = self.command(arguments).stdin(file).output();
+        let output = output.map_err(|error| self.not_started(error))?;
+        match output.status.success() {
+            true => Ok(output.stdout),
+            false => Err(self.failure(arguments, &output)),
+        }
+    }
+
     /// Converts the output of a failed call into an error.
     fn failure<S: AsRef<OsStr>>(&self, arguments: &[S], output: &Output) -> GitError {
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -445,9 +470,15 @@ impl Git {
         }
     }
 
+    /// Whether this repository is a shallow clone.
+    pub(crate) fn is_shallow(&self) -> bool {
+        let answer = self.line(&["rev-parse", "--is-shallow-repository"]);
+        answer.is_ok_and(|it| it == "true")
+    }
+
     /// The command that fetches the missing history, if this repository is a shallow or partial clone.
     pub(crate) fn completing_command(&self) -> Option<&'static str> {
-        if self.line(&["rev-parse", "--is-shallow-repository"]).ok()? == "true" {
+        if self.is_shallow() {
             return Some("git fetch --unshallow");
         }
         let promisors = self.output(&["config", "--get-regexp", r"^remote\..*\.promisor$"]);

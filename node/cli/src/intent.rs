@@ -4,6 +4,8 @@
 
 mod list;
 
+use std::path::Path;
+
 use clap::{Args, Subcommand};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::nodes::Submitted;
@@ -16,6 +18,7 @@ use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
 
 use crate::answer::{self, Decimal};
 use crate::client::{Client, Signer, Stamp, refused, unexpected_answer};
+use crate::git::Git;
 use crate::in_force::InForce;
 use crate::request::Request;
 use crate::{Common, Done, git, output, show};
@@ -57,13 +60,13 @@ pub(crate) struct Freeze {
     /// Name of the repository, as used in grants.
     #[arg(long)]
     repo: Name,
-    /// Full name of the branch: refs/heads/…
+    /// The branch: main, or refs/heads/main.
     #[arg(long = "ref")]
     reference: String,
-    /// Full object id of the branch's current head. Leave it empty if the branch must not exist.
+    /// The branch's current head, named like --new. Leave it empty if the branch must not exist.
     #[arg(long, default_value = "")]
     old: String,
-    /// Full object id of the commit to land.
+    /// The commit to land: a full id, or a name such as HEAD in the repository of the current folder.
     #[arg(long)]
     new: String,
     /// Subject name of the gate that moves the branch. Not needed if the repository has only one gate.
@@ -196,9 +199,17 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
         let bytes = hex::decode(text)
             .ok()
             .filter(|it| matches!(it.len(), 0 | 20 | 32));
-        bytes.map(Bytes).ok_or_else(|| {
-            usage(format!("--{name}: {text} is not a full object id"))
-                .hint("git rev-parse prints full ids, with 40 or 64 hexadecimal digits")
+        let resolve = || {
+            let git = Git::in_folder(Path::new("."));
+            Some(git.resolve(text, git.format().ok()?).ok()?.bytes().to_vec())
+        };
+        bytes.or_else(resolve).map(Bytes).ok_or_else(|| {
+            usage(format!(
+                "--{name}: {text} is not a full object id, and no commit in the current folder"
+            ))
+            .hint(
+                "run this command in the repository, or give the full id that git rev-parse prints",
+            )
         })
     };
     let reference = Text::new(&git::full_ref(&arguments.reference))

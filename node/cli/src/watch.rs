@@ -10,18 +10,20 @@ use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::records::{
-    AbortReason, OutcomeKind, PositiveAuthorityTransactionV1, Text, WithdrawalV1,
+    AbortReason, AuthorityVariant, OutcomeKind, PositiveAuthorityTransactionV1,
+    SovereignActionIntentV1, Text, WithdrawalV1,
 };
 use redlatch_types::{Canonical, IntentDigest, MarkerNumber, Refusal, SubjectId, TransactionId};
 
 use crate::client::{Client, Signer, Stamp, refused};
 use crate::output::note;
 use crate::request::Request;
+use crate::show::cause::{Cause, Observation, Prospect, Surroundings};
 use crate::tail::Tail;
 
 /// How long a withdrawal command is valid, in state time.
 const WITHDRAWAL_TTL_MS: u64 = 60 * 1_000;
-/// How often the nodes are asked about the decision while the journal has no new leaf.
+/// How often the nodes are asked about the decision.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a proposer can do after persons have declined their intent.
@@ -35,10 +37,10 @@ pub(crate) enum CommitWait {
     Committed(CommitLeaf),
     /// The journal shows that the intent was aborted or withdrawn.
     Ended(Failure),
-    /// The nodes say that this intent will not be decided. Contains the refusal code.
-    Rejected(String),
-    /// Timeout. Contains the last refusal code that a node reported, if any.
-    TimedOut(Option<String>),
+    /// The nodes say that this intent will not commit.
+    Rejected(Cause),
+    /// The wait has ended, or the intent has expired. Contains what was in the way last, if anything.
+    TimedOut(Option<Cause>),
 }
 
 /// How an intent took effect.
@@ -72,15 +74,20 @@ pub(crate) struct CommitLeaf {
     pub(crate) transaction: TransactionId,
     pub(crate) marker: MarkerNumber,
     pub(crate) position: u64,
+    /// How long after COMMIT the executor may claim the effect.
+    pub(crate) effect_time: Duration,
 }
 
 /// Follows an intent from its freeze on.
 pub(crate) struct Watch<'a> {
     client: &'a Client,
     intent: IntentDigest,
+    record: SovereignActionIntentV1,
     transaction: Option<TransactionId>,
-    /// Whether an executor must carry out the effect. Other changes take effect in the journal itself.
-    external: bool,
+    /// State time at the last leaf that was read.
+    now: u64,
+    /// State time at which the intent or its decision expires.
+    expires_at: u64,
     leaves: Tail,
     progress_lines: ProgressLines,
 }
@@ -91,16 +98,23 @@ impl<'a> Watch<'a> {
         client: &'a Client,
         intent: IntentDigest,
     ) -> Result<Watch<'a>, Failure> {
-        let next = match client.leaf(&IndexKey::Frozen(intent)).await {
-            Ok((position, _)) => position,
+        let (next, leaf) = match client.leaf(&IndexKey::Frozen(intent)).await {
+            Ok(found) => found,
             Err(CallError::Absent(_)) => return Err(refused(Refusal::UnknownIntent)),
             Err(other) => return Err(other.into()),
+        };
+        let Ok(Event::Frozen(_, frozen_at, record, _)) = Event::from_canonical(&leaf) else {
+            let text = format!("cannot read intent {intent} in the journal");
+            return Err(Failure::new(ExitCode::Error, text)
+                .hint("install the same version of redlatch as on the nodes"));
         };
         Ok(Watch {
             client,
             intent,
             transaction: None,
-            external: true,
+            now: frozen_at,
+            expires_at: record.expires_at,
+            record: *record,
             leaves: Tail::new(&client.nodes, next),
             progress_lines: ProgressLines::default(),
         })
@@ -110,15 +124,35 @@ impl<'a> Watch<'a> {
         self.intent
     }
 
+    /// Whether persons decide the intent.
+    pub(crate) fn is_for_persons(&self) -> bool {
+        self.record.required_authority_variant == AuthorityVariant::Human
+    }
+
+    /// The state time at which the intent expires.
+    pub(crate) fn expires_at(&self) -> u64 {
+        self.expires_at
+    }
+
+    /// How long the intent lives at most, from the last leaf that was read.
+    pub(crate) fn lifetime(&self) -> Duration {
+        Duration::from_millis(self.expires_at.saturating_sub(self.now))
+    }
+
+    /// Whether the journal shows that the intent expired before its COMMIT.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.now >= self.expires_at
+    }
+
     /// Reads leaves until the commit marker, the end of the decision, or the timeout.
     ///
     /// # Errors
     /// [`Failure`] if the journal cannot be read. The intent may still be open.
     pub(crate) async fn await_commit(&mut self, until: Monotonic) -> Result<CommitWait, Failure> {
-        let mut refusal_code = None;
-        while Monotonic::now() < until {
-            let poll = Monotonic::now().plus(PROGRESS_INTERVAL).min(until);
-            match self.next_event(poll).await? {
+        let mut cause = None;
+        let mut poll = Monotonic::now().plus(PROGRESS_INTERVAL);
+        while Monotonic::now() < until && !self.has_expired() {
+            match self.next_event(poll.min(until)).await? {
                 Some((position, Event::Committed(marker)))
                     if marker.intent_digest == self.intent =>
                 {
@@ -126,10 +160,12 @@ impl<'a> Watch<'a> {
                         "{position:>8}  committed       marker {}",
                         marker.marker
                     ));
+                    let effect_ms = marker.effect_deadline.saturating_sub(marker.committed_at);
                     return Ok(CommitWait::Committed(CommitLeaf {
                         transaction: marker.transaction_id,
                         marker: marker.marker,
                         position,
+                        effect_time: Duration::from_millis(effect_ms),
                     }));
                 }
                 Some((position, other)) => {
@@ -138,19 +174,15 @@ impl<'a> Watch<'a> {
                     }
                 }
                 None => {
-                    let progress = self.fetch_progress().await;
-                    refusal_code = progress.as_ref().map(|it| it.refusal.clone());
-                    refusal_code = refusal_code.filter(|code| !code.is_empty());
-                    if let Some(code) = refusal_code
-                        .clone()
-                        .filter(|_| progress.is_some_and(|it| it.over))
-                    {
-                        return Ok(CommitWait::Rejected(code));
+                    cause = self.fetch_cause().await;
+                    if let Some(cause) = cause.take_if(|it| it.prospect != Prospect::Waiting) {
+                        return Ok(CommitWait::Rejected(cause));
                     }
+                    poll = Monotonic::now().plus(PROGRESS_INTERVAL);
                 }
             }
         }
-        Ok(CommitWait::TimedOut(refusal_code))
+        Ok(CommitWait::TimedOut(cause))
     }
 
     /// Reads leaves until the intent takes effect. For an external effect, that is the commit marker.
@@ -161,12 +193,12 @@ impl<'a> Watch<'a> {
         let commit_leaf = match self.await_commit(until).await? {
             CommitWait::Committed(commit_leaf) => commit_leaf,
             CommitWait::Ended(failure) => return Err(failure),
-            CommitWait::Rejected(code) => return Err(failure_of_code(&code)),
-            CommitWait::TimedOut(refusal_code) => {
-                return Err(not_in_time(self.intent, refusal_code));
-            }
+            CommitWait::Rejected(cause) => return Err(cause.failure()),
+            CommitWait::TimedOut(_) if self.has_expired() => return Err(refused(Refusal::Expired)),
+            CommitWait::TimedOut(cause) => return Err(not_in_time(self.intent, cause)),
         };
-        if self.external {
+        // Other changes take effect in the journal itself.
+        if self.record.action.is_external() {
             return Ok(Completion::Committed(commit_leaf.position));
         }
         while let Some((position, event)) = self.next_event(until).await? {
@@ -181,17 +213,27 @@ impl<'a> Watch<'a> {
         Err(not_in_time(self.intent, None))
     }
 
-    /// Asks the nodes about the decision, and prints what is new. This is only for people, because every result is read
-    /// from the journal. So a missing answer is no error.
-    async fn fetch_progress(&mut self) -> Option<v1::ProgressResponse> {
-        let progress = self
-            .client
-            .nodes
-            .progress(self.intent, PROGRESS_INTERVAL)
-            .await
-            .ok()?;
+    /// Asks the nodes what is in the intent's way, and prints what is new about the decision. Every success is read
+    /// from the journal, so a missing answer is no error.
+    async fn fetch_cause(&mut self) -> Option<Cause> {
+        let (client, intent) = (self.client, &self.record);
+        let surroundings = Surroundings::fetch(client, intent, PROGRESS_INTERVAL).await;
+        let progress = client.nodes.progress(self.intent, PROGRESS_INTERVAL).await;
+        let progress = progress.ok()?;
         self.progress_lines.print_new(&progress);
-        Some(progress)
+        let observation = Observation {
+            intent,
+            surroundings: surroundings.as_ref(),
+            progress: &progress,
+            floors: surroundings.as_ref().and_then(|it| it.floors(intent)),
+            now: self.now,
+        };
+        // Without the rules, an outage of verifiers looks like their rejection. The next answer tells them apart.
+        let mut cause = observation.cause()?;
+        if surroundings.is_none() {
+            cause.prospect = Prospect::Waiting;
+        }
+        Some(cause)
     }
 
     /// Reads leaves until the gate reports the effect. Returns `None` after `wait`.
@@ -218,13 +260,14 @@ impl<'a> Watch<'a> {
     /// Prints a leaf of this intent that comes before the commit marker. Fails if the leaf ends the intent.
     fn print_step(&mut self, position: u64, event: &Event) -> Result<(), Failure> {
         match event {
-            Event::Frozen(digest, _, intent, _) if *digest == self.intent => {
-                self.external = intent.action.is_external();
+            Event::Ticked(_, state_time, _) => self.now = *state_time,
+            Event::Frozen(digest, ..) if *digest == self.intent => {
                 note(&format!("{position:>8}  frozen          intent {digest}"));
             }
             Event::Authorized(body) if body.decision.binding.intent_digest == self.intent => {
                 let id = PositiveAuthorityTransactionV1::id_of(&body.capability_id);
                 self.transaction = Some(id);
+                self.expires_at = self.expires_at.min(body.capability.expires_at);
                 let basis = basis(&body.basis);
                 note(&format!("{position:>8}  authorized      GREEN, {basis}"));
             }
@@ -336,10 +379,10 @@ pub(crate) fn failure_of_code(code: &str) -> Failure {
     }
 }
 
-fn not_in_time(intent: IntentDigest, refusal_code: Option<String>) -> Failure {
-    let reason_text =
-        refusal_code.map_or_else(String::new, |code| format!(": {}", Text::lossy(&code)));
-    let text = format!("intent {intent} did not take effect in time{reason_text}");
+fn not_in_time(intent: IntentDigest, cause: Option<Cause>) -> Failure {
+    let reason = cause.map_or_else(String::new, |it| format!(": {} {}", it.code, it.what));
+    let reason = Text::lossy(reason.trim_end());
+    let text = format!("intent {intent} did not take effect in time{reason}");
     Failure::new(ExitCode::Unavailable, text).hint(format!(
         "it may still do so: check with redlatch intent show {intent}"
     ))
@@ -359,14 +402,18 @@ pub(crate) fn refusal_of(reason: &AbortReason) -> Refusal {
 }
 
 fn aborted(position: u64, reason: &AbortReason) -> Failure {
-    let refusal = refusal_of(reason);
-    let text = match reason {
-        AbortReason::Withdrawn => {
-            format!("refused: withdrawn: the intent was withdrawn (position {position})")
-        }
-        _ => format!("refused: {refusal} (position {position})"),
+    let mut failure = match reason {
+        AbortReason::Withdrawn => Failure::new(
+            ExitCode::Refused,
+            "refused: withdrawn: the intent was withdrawn",
+        )
+        .hint(
+            "redlatch intent show has the reason; propose the action again if it is still wanted",
+        ),
+        _ => Cause::of_refusal(refusal_of(reason)).failure(),
     };
-    Failure::new(ExitCode::Refused, text).hint(refusal.hint())
+    failure.text += &format!(" (position {position})");
+    failure
 }
 
 fn declined(position: u64, person: &SubjectId, reason: &Text) -> Failure {
@@ -406,7 +453,8 @@ pub(crate) async fn withdraw(
     let submitted = submitted.await;
     let resume = format!("continue with redlatch land … --intent {intent}");
     match submitted.map(|it| it.accepted()) {
-        Ok(Ok(_)) => Ok(()),
+        // The journal has dropped an intent that has expired or was declined.
+        Ok(Ok(_) | Err(Refusal::UnknownIntent)) => Ok(()),
         Ok(Err(refusal)) => {
             let text = format!("indeterminate: intent {intent} could not be withdrawn: {refusal}");
             Err(Failure::new(ExitCode::Indeterminate, text).hint(resume))

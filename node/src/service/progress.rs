@@ -70,12 +70,13 @@ pub(super) async fn progress<E: Engine>(
     Ok(progress)
 }
 
-/// How many approvals or receipts an undecided intent has. `None` if a quorum decides.
+/// How many approvals or receipts an undecided intent has. `None` if a quorum decides, or if the
+/// intent is void.
 fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Option<String> {
     let (variant, required, kind) = context.raft.read(|state| {
         let live = state.authority.intents.get(intent)?;
         let kind = state.authority.governance.as_ref()?.kind;
-        let frozen = live.stage == IntentStage::Frozen;
+        let frozen = live.stage == IntentStage::Frozen && !view::is_void(&state.authority, live);
         frozen.then(|| {
             let variant = live.intent.required_authority_variant;
             (variant, persons_required(&state.authority), kind)

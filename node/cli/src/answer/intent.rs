@@ -32,7 +32,7 @@ pub(crate) struct LiveIntents {
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LiveIntent {
     pub(crate) intent: String,
-    /// `frozen`, `authorized`, `prepared` or `committed`.
+    /// `frozen`, `authorized`, `prepared` or `committed`. `void` if it can never commit.
     pub(crate) stage: String,
     /// `HUMAN`, `POLICY` or `AGENT_QUORUM`.
     pub(crate) decided_by: String,

@@ -169,6 +169,9 @@ async fn open_question(
     // Check everything that can fail before a challenge is opened. A person gets only a few for one intent.
     let intent = fetch_intent(&client, digest).await?;
     click.check_text(summary(&intent, &digest).as_bytes())?;
+    if answer == Answer::Approve {
+        show::cause::check_approvable(&client, digest, &intent).await?;
+    }
     let keys = person.keys(intent.action);
     let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
     let question = match person.question(digest, &Request::unrepeatable()).await {
@@ -199,6 +202,9 @@ async fn send_answer(
     click.check_text(&question.challenge.canonical_summary.0)?;
     let client = Client::current(&context.common, "approver").await?;
     let person = Person::new(&client).await?;
+    if answer == Answer::Approve {
+        show::cause::check_approvable(&client, digest, &question.intent).await?;
+    }
     let keys = person.keys(question.intent.action);
     let (_, keys) = passkey::usable(&person, &keys, &context.origin)?;
     let assertion = SoftAssertion::from(signed);

@@ -51,7 +51,7 @@ fn overview(context: &ConsoleContext) -> Markup {
     let under_way: Vec<_> = view
         .intents
         .iter()
-        .filter(|it| !waits_for_people(it))
+        .filter(|it| !waits_for_people(it) && it.stage != redlatch_node::view::VOID_STAGE)
         .collect();
     let mut listed = view.missions.iter().flatten();
     let has_mission = listed.any(|it| it.is_waiting(context, &view));

@@ -139,12 +139,14 @@ pub(crate) enum Obstacle {
     Credentials,
     /// One side does not accept the certificate or key of the other.
     Certificate,
+    /// The host answers, but has no repository at this path.
+    NoRepository,
     /// The repository does not answer.
     Silence,
 }
 
 /// Parts of git's messages, and what they mean. The first match counts.
-const OBSTACLE_SIGNS: [(&str, Obstacle); 25] = [
+const OBSTACLE_SIGNS: [(&str, Obstacle); 26] = [
     // A configuration file that cannot be read.
     ("unable to access '/'", Obstacle::Settings),
     ("cannot exec ", Obstacle::Settings),
@@ -170,6 +172,10 @@ const OBSTACLE_SIGNS: [(&str, Obstacle); 25] = [
     ("Host key verification failed", Obstacle::Certificate),
     ("certificate", Obstacle::Certificate),
     ("SSL CA cert", Obstacle::Certificate),
+    (
+        "does not appear to be a git repository",
+        Obstacle::NoRepository,
+    ),
     (NO_REMOTE_ANSWER, Obstacle::Silence),
     ("unable to access '", Obstacle::Silence),
 ];
@@ -199,6 +205,7 @@ impl Obstacle {
         match self {
             Obstacle::Settings => ExitCode::Error,
             Obstacle::Credentials | Obstacle::Certificate => ExitCode::Refused,
+            Obstacle::NoRepository => ExitCode::Usage,
             Obstacle::Silence => ExitCode::Unavailable,
         }
     }
@@ -217,7 +224,8 @@ impl Obstacle {
                 "set the certificate authority in http.sslCAInfo or GIT_SSL_CAINFO; for ssh, add the host's key to \
                      known_hosts"
             }
-            Obstacle::Silence => "check --repo, and that this user may access the repository",
+            Obstacle::NoRepository => "check --repo, and that this user may access the repository",
+            Obstacle::Silence => "check --repo and that its host runs, then try again",
         }
     }
 }
@@ -230,6 +238,7 @@ impl fmt::Display for Obstacle {
             Obstacle::Certificate => {
                 "git and the repository's host do not accept each other's certificate or key"
             }
+            Obstacle::NoRepository => "there is no repository at this address",
             Obstacle::Silence => "unavailable: the repository does not answer",
         })
     }
@@ -354,7 +363,7 @@ mod tests {
             (
                 "fatal: '/srv/certificate' does not appear to be a git repository\n\
                  fatal: Could not read from remote repository.\n",
-                Some(Obstacle::Silence),
+                Some(Obstacle::NoRepository),
             ),
             ("fatal: bad tree object 1\n", None),
         ];

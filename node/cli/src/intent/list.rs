@@ -79,8 +79,11 @@ fn text(answer: &LiveIntents) -> String {
 
 fn row(intent: &LiveIntent) -> Vec<String> {
     let approvals = match intent.required {
-        0 => String::new(),
-        required => format!("{} of {required}", intent.approvers.len()),
+        // The journal drops the approvals once they have decided.
+        required if waits_for_persons(intent) => {
+            format!("{} of {required}", intent.approvers.len())
+        }
+        _ => String::new(),
     };
     let change = format!("{}: {}", intent.action, intent.change);
     vec![
@@ -128,8 +131,10 @@ mod tests {
     fn names_the_next_command_only_for_intents_that_wait_for_persons() {
         let decided = intent(1, "committed", "HUMAN");
         let of_quorum = intent(2, "frozen", "AGENT_QUORUM");
+        let void = intent(5, "void", "HUMAN");
+        assert_eq!((&*row(&decided)[3], &*row(&void)[3]), ("", ""));
         let development = OrganismKind::Development;
-        assert_eq!(next_step(&[decided, of_quorum], development), None);
+        assert_eq!(next_step(&[decided, of_quorum, void], development), None);
         let waiting = [intent(3, "frozen", "HUMAN"), intent(4, "frozen", "HUMAN")];
         let next = format!("next: redlatch approve {}", "03".repeat(32));
         assert_eq!(next_step(&waiting[..1], development), Some(next.clone()));

@@ -21,7 +21,7 @@ const CLAIM_WAIT: Duration = Duration::from_secs(10);
 /// Pause before asking again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Waits until the journal shows the gate's claim of the effect.
+/// Waits until the journal shows the gate's claim of the effect. An outage of the nodes may last until `outage_end`.
 ///
 /// # Errors
 /// [`Failure`] if there is no claim: the branch moved without its gate.
@@ -29,10 +29,11 @@ pub(super) async fn check(
     client: &Client,
     branch: &GitRef,
     transaction: TransactionId,
+    outage_end: Monotonic,
 ) -> Result<(), Failure> {
-    client.restart_deadline();
-    let until = Monotonic::now().plus(CLAIM_WAIT);
+    let mut until = Monotonic::now().plus(CLAIM_WAIT);
     loop {
+        client.restart_deadline();
         match leaf(client, IndexKey::Effect(transaction)).await {
             Ok((_, leaf)) if is_let_through(Event::from_canonical(&leaf).ok().as_ref()) => {
                 return Ok(());
@@ -44,6 +45,10 @@ pub(super) async fn check(
                 // This node may be disconnected from the others. Ask another one.
                 client.nodes.prefer_next_node();
                 world::sleep(RETRY_PAUSE).await;
+            }
+            Err(CallError::Unavailable(_)) if Monotonic::now() < outage_end => {
+                world::sleep(RETRY_PAUSE).await;
+                until = Monotonic::now().plus(CLAIM_WAIT);
             }
             Err(other) => return Err(claim_unknown(branch, &other)),
         }

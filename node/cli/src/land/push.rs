@@ -50,6 +50,10 @@ fn unreachable(error: GitError) -> Failure {
             reason: stderr,
         }
         .into(),
+        GitError::Unreached {
+            obstacle: Obstacle::NoRepository,
+            ..
+        } => Failure::from(error).hint("check --repo; a relative path starts at --source"),
         other => other.into(),
     }
 }
@@ -158,6 +162,13 @@ fn lacks_history(messages: &str) -> bool {
     .any(|it| messages.contains(it))
 }
 
+/// Whether the connection ended without an answer about the ref, and without a reason.
+fn is_cut_off(messages: &str) -> bool {
+    let has = |part: &str| messages.contains(part);
+    let has_reason = has("[remote rejected]") || has("remote: fatal") || lacks_history(messages);
+    !has_reason && (has("hung up unexpectedly") || has("unexpected disconnect"))
+}
+
 /// Turns the gate's lines, or else git's, into a failure.
 fn push_failure(messages: &str, reference: &str) -> Failure {
     // Some of git's own lines also begin with `error: ` (`error: failed to push some refs`), so read only `remote:`
@@ -205,6 +216,10 @@ fn push_failure(messages: &str, reference: &str) -> Failure {
     let obstacle = git::obstacle(messages).filter(|_| !has_line("[remote rejected]"));
     match obstacle {
         Some(obstacle) => GitError::Unreached { obstacle, reason }.into(),
+        None if is_cut_off(messages) => {
+            let text = format!("indeterminate: the push of {reference} was cut off: {reason}");
+            Failure::new(ExitCode::Indeterminate, text).hint("run this command again")
+        }
         None => {
             let text = format!("git push of {reference} failed: {reason}");
             Failure::new(ExitCode::Error, text)
@@ -243,7 +258,11 @@ mod tests {
                 ExitCode::Refused,
             ),
             ("fatal: bad tree object\n", ExitCode::Error),
-            (GONE, ExitCode::Unavailable),
+            (GONE, ExitCode::Usage),
+            (
+                "fatal: the remote end hung up unexpectedly\n",
+                ExitCode::Indeterminate,
+            ),
             (DENIED, ExitCode::Refused),
             (
                 "remote: fatal: cannot exec 'a': Permission denied\n!\tx:y\t[remote rejected] (hook)\n",

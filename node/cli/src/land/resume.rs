@@ -22,7 +22,10 @@ pub(super) async fn frozen_landing(
 ) -> Result<LandPayload, Failure> {
     let leaf = match client.leaf(&IndexKey::Frozen(intent)).await {
         Ok((_, leaf)) => leaf,
-        Err(CallError::Absent(_)) => return Err(refused(Refusal::UnknownIntent)),
+        Err(CallError::Absent(_)) => {
+            return Err(refused(Refusal::UnknownIntent)
+                .hint("take the digest from redlatch intent list, or leave out --intent"));
+        }
         Err(other) => return Err(other.into()),
     };
     let frozen = match Event::from_canonical(&leaf) {

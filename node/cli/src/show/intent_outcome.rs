@@ -9,6 +9,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
 
 use super::IntentFacts;
+use super::cause::{Cause, hint_in};
 use crate::approve::authenticator;
 use crate::output;
 use crate::watch::{AFTER_DECLINE, declined_by, refusal_of};
@@ -18,7 +19,7 @@ use crate::watch::{AFTER_DECLINE, declined_by, refusal_of};
 pub(super) enum IntentOutcome {
     /// Frozen, and no node reports a refusal.
     Undecided,
-    /// The leader says that the intent will not be decided.
+    /// The nodes say that the intent will not commit.
     Refused(Refusal),
     /// The proposer withdrew the intent, with this reason.
     Withdrawn(String),
@@ -50,7 +51,7 @@ pub(super) enum IntentOutcome {
 
 impl IntentOutcome {
     /// Derives the outcome from the last leaf at state time `now`. `rollback` is the transaction that undoes the
-    /// effect. `final_refusal` is why an undecided intent will not be decided, as a node reports it.
+    /// effect. `final_refusal` is why the intent will not commit, as a node reports it.
     pub(super) fn of(
         last: &Event,
         rollback: Option<TransactionId>,
@@ -60,7 +61,9 @@ impl IntentOutcome {
     ) -> IntentOutcome {
         match last {
             Event::Authorized(body) if body.capability.expires_at <= now => IntentOutcome::Expired,
-            Event::Authorized(_) => IntentOutcome::Authorized,
+            Event::Authorized(_) => {
+                final_refusal.map_or(IntentOutcome::Authorized, IntentOutcome::Refused)
+            }
             Event::Prepared(..) => IntentOutcome::Prepared,
             Event::Committed(marker) => IntentOutcome::of_marker(marker, now),
             Event::Aborted(_, _, reason) => IntentOutcome::Aborted(reason.clone()),
@@ -132,17 +135,24 @@ impl IntentOutcome {
         )
     }
 
-    /// The sentence for people. `current_refusal` is why an undecided intent is not decided yet, as a node reports it.
+    /// The sentence for people. `cause` is why the intent has not committed, as the nodes report it.
     pub(super) fn summary(
         &self,
         intent: &SovereignActionIntentV1,
-        current_refusal: Option<Refusal>,
+        cause: Option<&Cause>,
     ) -> String {
         // Without an executor, the journal itself carries out the change.
         let executor = intent.executor_subject_id_optional.as_ref();
         let executor = executor.map_or("the journal", |it| it.as_str());
         let resource = intent.payload.resource();
-        let why = |refusal: Refusal| format!("{}: {}", refusal.code(), clause(refusal.what()));
+        let why = |refusal: Refusal| {
+            let meaning = format!("{}: {}", refusal.code(), clause(refusal.what()));
+            match cause.filter(|it| !it.what.is_empty()) {
+                Some(cause) => format!("{meaning}; cause: {}", cause.what),
+                None => meaning,
+            }
+        };
+        let current_refusal = cause.and_then(Cause::refusal);
         match self {
             IntentOutcome::Undecided => match current_refusal {
                 Some(refusal) => format!("not decided yet, because of {}", why(refusal)),
@@ -151,7 +161,12 @@ impl IntentOutcome {
             IntentOutcome::Refused(refusal) => why(*refusal),
             IntentOutcome::Withdrawn(reason) | IntentOutcome::Declined(reason) => reason.clone(),
             IntentOutcome::Expired => "expired before COMMIT".to_owned(),
-            IntentOutcome::Authorized => "decided; PREPARE is next".to_owned(),
+            IntentOutcome::Authorized => match current_refusal {
+                Some(refusal) => {
+                    format!("decided, but not prepared yet, because of {}", why(refusal))
+                }
+                None => "decided; PREPARE is next".to_owned(),
+            },
             IntentOutcome::Prepared => "decided and prepared; COMMIT is next".to_owned(),
             IntentOutcome::Aborted(reason) => {
                 format!(
@@ -175,7 +190,9 @@ impl IntentOutcome {
                 match outcome {
                     OutcomeKind::Done => format!("{resource} is at {head}"),
                     OutcomeKind::Failed => {
-                        format!("{executor} could not carry it out; {resource} is at {head}")
+                        format!(
+                            "{executor} reports that the effect did not happen; {resource} is at {head}"
+                        )
                     }
                     OutcomeKind::OutcomeUnknown => {
                         format!("{executor} does not know whether the effect happened")
@@ -200,24 +217,32 @@ impl IntentOutcome {
         &self,
         facts: &IntentFacts,
         transaction: Option<&TransactionId>,
-        current_refusal: Option<Refusal>,
+        cause: Option<&Cause>,
     ) -> Option<String> {
         let (digest, intent) = (&facts.digest, &facts.intent);
-        let hint = |refusal: Refusal| Some(refusal.hint().to_owned());
+        let hint = |refusal: Refusal| Cause::of_refusal(refusal).hint().map(str::to_owned);
+        let cause_hint = cause.and_then(Cause::hint);
+        let by_persons = intent.required_authority_variant == AuthorityVariant::Human;
+        // A stop or a new epoch also voids an effect that is not claimed yet.
+        let void = facts
+            .surroundings
+            .as_ref()
+            .and_then(|it| it.void_reason(intent));
+        let void = void.filter(|it| *it != Refusal::StaleHead);
         match self {
-            IntentOutcome::Undecided => {
-                match (current_refusal, intent.required_authority_variant) {
-                    (Some(refusal), _) => hint(refusal),
-                    (None, AuthorityVariant::Human) => {
-                        let approve = format!("redlatch approve {digest}");
-                        Some(authenticator::command_for_person(facts.kind, approve))
-                    }
-                    (None, _) => None,
-                }
+            IntentOutcome::Undecided if by_persons && cause.is_none() => {
+                let approve = format!("redlatch approve {digest}");
+                Some(authenticator::command_for_person(facts.kind, approve))
             }
-            IntentOutcome::Refused(refusal) => hint(*refusal),
+            IntentOutcome::Undecided | IntentOutcome::Refused(_) | IntentOutcome::Authorized => {
+                cause_hint.map(str::to_owned)
+            }
             IntentOutcome::Withdrawn(reason) => {
-                current_refusal.or(refusal_in(reason)).and_then(hint)
+                let known = hint_in(reason).or(cause_hint).map(str::to_owned);
+                known.or_else(|| refusal_in(reason).and_then(hint))
+            }
+            IntentOutcome::Committed(_) if void.is_some() && intent.action.is_external() => {
+                void.and_then(hint)
             }
             IntentOutcome::Declined(_) => Some(AFTER_DECLINE.to_owned()),
             IntentOutcome::Expired => hint(Refusal::Expired),
@@ -236,6 +261,9 @@ impl IntentOutcome {
                     "check the resource, then report the result: redlatch propose resolve {id} done"
                 ))
             }
+            IntentOutcome::Ended(OutcomeKind::Failed, _) => {
+                Some("propose the action again".to_owned())
+            }
             IntentOutcome::Undoing(Some(OutcomeKind::Failed | OutcomeKind::OutcomeUnknown)) => {
                 Some(
                     "redlatch red show has the reason; resetting the stop reopens the resource"
@@ -247,7 +275,6 @@ impl IntentOutcome {
             | IntentOutcome::InForce
             | IntentOutcome::Claimed
             | IntentOutcome::Committed(_)
-            | IntentOutcome::Authorized
             | IntentOutcome::Prepared => None,
         }
     }

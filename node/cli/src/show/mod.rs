@@ -10,6 +10,7 @@
 //! and nothing proves it. The output says which of the two applies.
 
 pub(crate) mod advice;
+pub(crate) mod cause;
 mod intent_outcome;
 mod text;
 mod votes;
@@ -25,14 +26,14 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Authorized, Basis, Event};
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, AuthorityVariant, OrganismKind, SentinelVerdictV1,
-    SovereignActionIntentV1, Verdict,
+    AgentQuorumDecisionV1, OrganismKind, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
 };
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 
 use crate::answer::{Decimal, Decision, IntentLeaf, IntentReport, Leaf, Sentinel};
 use crate::client::Client;
 use crate::{Common, Done, describe, output};
+use cause::{Cause, Observation, Prospect, Surroundings};
 use intent_outcome::IntentOutcome;
 
 /// Timeout for a node to prove a leaf or to report progress. The command then continues without the answer.
@@ -59,6 +60,8 @@ struct IntentFacts {
     steps: Vec<Step>,
     /// Progress of the decision, from the node that knows most.
     progress: v1::ProgressResponse,
+    /// The current rules and the resource. `None` if no node reports them.
+    surroundings: Option<Surroundings>,
     /// How many approvals, from how many failure domains, the verifiers' decision needs.
     floors: Option<Floors>,
     /// State time in milliseconds.
@@ -114,11 +117,13 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
         return Err(Failure::new(ExitCode::Error, text)
             .hint("redlatch journal tail lists the latest intents"));
     };
+    let surroundings = Surroundings::fetch(client, &intent, NODE_TIMEOUT).await;
     Ok(IntentFacts {
         kind: client.genesis.kind,
         digest,
         progress: fetch_progress(client, digest).await,
-        floors: fetch_floors(client, &intent).await,
+        floors: surroundings.as_ref().and_then(|it| it.floors(&intent)),
+        surroundings,
         // Without a status, no intent counts as expired.
         now: client
             .status()
@@ -180,36 +185,36 @@ async fn fetch_progress(client: &Client, digest: IntentDigest) -> v1::ProgressRe
     answers.max_by_key(known_votes).unwrap_or_default()
 }
 
-/// What the verifiers' decision needs. `None` for other decisions, and if the rules have changed since the freeze.
-async fn fetch_floors(client: &Client, intent: &SovereignActionIntentV1) -> Option<Floors> {
-    if intent.required_authority_variant != AuthorityVariant::AgentQuorum {
-        return None;
-    }
-    let in_force = client.in_force().await.ok()?;
-    let spec = &in_force.constitution.independence_spec;
-    let same = spec.digest() == intent.independence_spec_digest;
-    same.then(|| Floors::of(&in_force.kernel, spec))
-}
-
 /// Builds the answer.
 fn report(facts: &IntentFacts) -> IntentReport {
     let intent = &facts.intent;
     let progress = &facts.progress;
-    let refusal: Option<Refusal> = progress.refusal.parse().ok();
+    let observation = Observation {
+        intent,
+        surroundings: facts.surroundings.as_ref(),
+        progress,
+        floors: facts.floors,
+        now: facts.now,
+    };
+    let cause = observation.cause();
     let last = facts.steps.last().map(|it| &it.event);
     let rollback = intent_outcome::rollback(facts.steps.iter().map(|it| &it.event));
     let intent_outcome = last.map_or(IntentOutcome::Undecided, |last| {
-        let final_refusal = refusal.filter(|_| progress.over);
+        let final_cause = cause.as_ref().filter(|it| it.prospect != Prospect::Waiting);
+        let final_refusal = final_cause.and_then(Cause::refusal);
         IntentOutcome::of(last, rollback, intent, final_refusal, facts.now)
     });
-    // Once a decision exists, refusals of earlier attempts no longer matter.
-    let refusal = refusal.filter(|_| intent_outcome.is_undecided());
-    let decision = decision(facts, refusal);
+    // From PREPARE on, refusals of earlier attempts no longer matter.
+    let is_waiting = intent_outcome == IntentOutcome::Authorized;
+    let cause = cause.filter(|_| intent_outcome.is_undecided() || is_waiting);
+    let cause = cause.as_ref();
+    let decision = decision(facts, cause.and_then(Cause::refusal));
     let missing = match intent_outcome.is_undecided() && !decision.proven {
         true => votes::missing(facts.floors, &decision.votes),
         false => Vec::new(),
     };
     let offline = votes::needed_back(facts.floors, &decision.votes);
+    let is_outage = cause.is_some_and(Cause::is_outage_of_verifiers);
     let transaction = intent_outcome::transaction(facts.steps.iter().map(|it| &it.event));
     let leaves = facts.steps.iter().map(|it| IntentLeaf {
         proven: it.proven,
@@ -222,15 +227,15 @@ fn report(facts: &IntentFacts) -> IntentReport {
     IntentReport {
         intent: facts.digest.to_string(),
         state: intent_outcome.word().to_owned(),
-        summary: intent_outcome.summary(intent, refusal),
+        summary: intent_outcome.summary(intent, cause),
         action: intent.action.to_string(),
         change: summary::what(&intent.payload),
         resource: intent.payload.resource().to_string(),
         proposer: intent.proposer_subject_id.to_string(),
         executor: executor.map(ToString::to_string),
-        next: match missing.is_empty() || offline.is_empty() {
-            true => intent_outcome.next(facts, transaction.as_ref(), refusal),
-            false => Some(format!(
+        next: match is_outage {
+            false => intent_outcome.next(facts, transaction.as_ref(), cause),
+            true => Some(format!(
                 "Bring {} back, then propose the action again as a new intent.",
                 offline.join(" and ")
             )),

@@ -58,6 +58,7 @@ fn facts(world: &World, digest: IntentDigest, progress: v1::ProgressResponse) ->
         intent: frozen.expect("the intent must be frozen"),
         steps: steps.collect(),
         progress,
+        surroundings: None,
         floors: Some(FLOORS),
         now: world.now(),
     }
@@ -274,6 +275,71 @@ fn shows_what_a_decision_needs_and_the_next_step() {
         answer.missing, missing,
         "the leader still knows what was missing"
     );
+}
+
+/// The report on an open intent, with the rules and the resource that a node would show.
+fn report_now(world: &World, digest: IntentDigest, progress: v1::ProgressResponse) -> IntentReport {
+    let authority = &world.state.authority;
+    let rules = redlatch_node::view::in_force(authority).expect("after genesis");
+    let stage = redlatch_node::view::live_stage(authority, &digest).expect("live");
+    let progress = v1::ProgressResponse {
+        stage: stage.into(),
+        ..progress
+    };
+    let surroundings = Surroundings {
+        rules: crate::in_force::InForce::read(&rules).expect("readable"),
+        resource: v1::ResourceResponse::default(),
+    };
+    report(&IntentFacts {
+        surroundings: Some(surroundings),
+        ..facts(world, digest, progress)
+    })
+}
+
+#[test]
+fn each_cause_of_a_missing_green_has_its_own_words_and_hint() {
+    let mut world = World::new();
+    let digest = world.freeze_landing(MAIN, NO_HEAD, NEW_HEAD);
+    let check = |world: &World, progress, expected: [&str; 3]| {
+        let answer = report_now(world, digest, progress);
+        let [state, cause, hint] = expected;
+        assert_eq!(answer.state, state, "{cause}");
+        assert_eq!(
+            answer.decision.refusal.as_deref(),
+            Some("sentinel_required")
+        );
+        assert!(answer.summary.contains(cause), "{}", answer.summary);
+        let next = answer.next.expect("a next step");
+        assert!(next.contains(hint), "{cause}: {next}");
+    };
+    let silent = v1::ProgressResponse {
+        refusal: "sentinel_required".into(),
+        ..no_progress()
+    };
+    let outage = ["undecided", "does not answer", "the sentinel runs"];
+    check(&world, silent.clone(), outage);
+    let untested = v1::ProgressResponse {
+        notes: vec!["the journal refused a step: sentinel_required".into()],
+        ..silent.clone()
+    };
+    check(&world, untested, ["undecided", "stop path", "actuator"]);
+    let forbidden = v1::ProgressResponse {
+        verdict: "WITHHELD".into(),
+        verdict_reason: "main is in a forbidden resource".into(),
+        over: true,
+        ..silent.clone()
+    };
+    check(
+        &world,
+        forbidden,
+        ["refused", "forbidden", "choose another"],
+    );
+    world.governance_mut().epoch.autonomy_epoch.0 += 1;
+    let ended = ["refused", "ended the epoch", "propose the action again"];
+    check(&world, no_progress(), ended);
+    let red = Outbox::new().red(&world, &RedScope::Everything);
+    world.latch(red);
+    check(&world, silent, ["refused", "a RED", "propose reset"]);
 }
 
 #[test]

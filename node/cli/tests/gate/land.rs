@@ -1,10 +1,13 @@
 //! Tests `redlatch land`, from the push of the candidate to the reported outcome.
 
+use std::process::Command;
+use std::time::Duration;
+
 use redlatch_proto::v1;
 use redlatch_types::records::{GitRef, LandPayload, Text};
 use redlatch_types::{Bytes, Digest};
 
-use crate::bench::{Bench, CommandResult, redlatch};
+use crate::bench::{Bench, CommandResult, git_in, redlatch};
 use crate::cluster::NodeBehaviour;
 use crate::world::id;
 
@@ -24,16 +27,39 @@ impl Bench {
     }
 
     fn redlatch_land(&self, commit: &str, options: &[&str]) -> CommandResult {
+        run(&mut self.land_command(MAIN, commit, options))
+    }
+
+    /// Starts a landing that no party decides. Returns once its intent is frozen.
+    async fn start_landing(&self, commit: &str) -> tokio::task::JoinHandle<CommandResult> {
+        let mut land = self.land_command(MAIN, commit, &[]);
+        let intents = || self.cluster.lock().world.state.authority.intents.len();
+        let before = intents();
+        let landing = tokio::task::spawn_blocking(move || run(&mut land));
+        while intents() == before && !landing.is_finished() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        landing
+    }
+
+    fn land_command(&self, branch: &str, commit: &str, options: &[&str]) -> Command {
         let (config, repo, clone) = (
             self.path("agent.toml"),
             self.path("repo.git"),
             self.path("clone"),
         );
         let mut arguments = vec!["--config", &config, "-o", "json", "land", "--repo", &repo];
-        arguments.extend(["--source", &clone, "--ref", MAIN, "--commit", commit]);
-        arguments.extend(options);
-        redlatch(&arguments)
+        arguments.extend(["--source", &clone, "--ref", branch, "--commit", commit]);
+        let mut land = Command::new(env!("CARGO_BIN_EXE_redlatch"));
+        land.args(arguments)
+            .args(options)
+            .env_remove("REDLATCH_DIR");
+        land
     }
+}
+
+fn run(command: &mut Command) -> CommandResult {
+    CommandResult::of(&command.output().expect("redlatch starts"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -78,6 +104,159 @@ async fn lands_two_commits_in_a_row() {
     assert_eq!(bench.head(MAIN), *c);
     let again = bench.redlatch_land(c, &[]);
     assert_eq!(again.code, 3, "{}", again.text);
+    again.refused("already the head of the branch");
+    bench
+        .redlatch_land(b, &[])
+        .refused("already contains the commit");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn accepts_short_names_of_branches_and_commits() {
+    let bench = Bench::new().await;
+    let [a, _, c] = bench.first_commits();
+    for name in ["HEAD", "refs/tags/v1", "two..dots", ""] {
+        let result = run(&mut bench.land_command(name, "HEAD", &[]));
+        assert_eq!(result.code, 2, "{name}: {}", result.text);
+        result.refused("name a branch");
+    }
+    let mut freeze = Command::new(env!("CARGO_BIN_EXE_redlatch"));
+    freeze
+        .current_dir(bench.at("clone"))
+        .env_remove("REDLATCH_DIR");
+    freeze.args(["--config", &bench.path("agent.toml"), "intent", "freeze"]);
+    freeze.args([
+        "--repo", "repo", "--ref", "main", "--old", "HEAD~2", "--new", "HEAD",
+    ]);
+    run(&mut freeze).ok();
+    {
+        let mut shared = bench.cluster.lock();
+        let mut intents = shared.world.state.authority.intents.values();
+        let land = intents
+            .next()
+            .expect("one")
+            .intent
+            .payload
+            .land()
+            .expect("a landing");
+        assert_eq!(land.resource.reference.as_str(), MAIN);
+        assert_eq!(
+            [&hex::encode(&land.old.0), &hex::encode(&land.new.0)],
+            [a, c]
+        );
+        shared.decides = true;
+    }
+    run(&mut bench.land_command("main", "HEAD", &[])).ok();
+    assert_eq!(bench.head(MAIN), *c);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_loser_of_two_landings_ends_at_once_and_lands_after_a_rebase() {
+    let mut bench = Bench::new().await;
+    let [a, b, _] = bench.first_commits().map(String::clone);
+    bench.git(&["checkout", "-q", "-b", "other", &a]).ok();
+    let other = bench.commit("other", "content");
+    bench.cluster.lock().progress.stage = "frozen".into();
+    let loser = bench.start_landing(&other).await;
+    bench.cluster.lock().decides = true;
+    bench.redlatch_land(&b, &[]).ok();
+    // The second landing starts after the winner.
+    for lost in [loser.await.expect("ends"), bench.redlatch_land(&other, &[])] {
+        assert_eq!(lost.code, 3, "{}", lost.text);
+        let text = lost.refused("stale_head");
+        assert!(
+            text.contains("moved on to") && text.contains("rebase"),
+            "{text}"
+        );
+    }
+    bench.git(&["rebase", "-q", &b]).ok();
+    bench.redlatch_land("HEAD", &[]).ok();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn proposes_again_if_an_outage_of_verifiers_ends_the_ballot() {
+    let bench = Bench::new().await;
+    let b = &bench.commits[1];
+    let landing = bench.start_landing(b).await;
+    let vote = |(verifier, state): (&str, &str)| v1::ProgressVote {
+        verifier: verifier.into(),
+        state: state.into(),
+        ..v1::ProgressVote::default()
+    };
+    let votes = [
+        ("va", "ready"),
+        ("vb", "ready"),
+        ("vc", "silent"),
+        ("vd", "silent"),
+    ];
+    {
+        let mut shared = bench.cluster.lock();
+        shared.progress = v1::ProgressResponse {
+            refusal: "insufficient_quorum".into(),
+            over: true,
+            votes: votes.map(vote).into(),
+            ..v1::ProgressResponse::default()
+        };
+        shared.decides = true;
+    }
+    let text = landing.await.expect("ends").ok();
+    assert!(text.contains("offline: vc, vd"), "{text}");
+    assert_eq!(bench.head(MAIN), *b);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn uploads_the_content_of_git_lfs_or_refuses() {
+    let mut bench = Bench::new().await;
+    bench.cluster.lock().decides = true;
+    bench.git(&["lfs", "install", "--local"]).ok();
+    bench.git(&["lfs", "track", "*.bin"]).ok();
+    // The harder case: no remote has the path in `--repo`.
+    bench.git(&["remote", "remove", "origin"]).ok();
+    // Only the history has the first content.
+    bench.commit("a.bin", "first");
+    let commit = bench.commit("a.bin", "second");
+    let refused = |result: CommandResult, hint: &str| {
+        assert_eq!(result.code, 3, "{}", result.text);
+        assert!(result.refused(hint).contains("Git LFS"));
+        assert!(
+            bench
+                .cluster
+                .lock()
+                .world
+                .state
+                .authority
+                .intents
+                .is_empty()
+        );
+    };
+    let path = std::env::var_os("PATH").expect("a path");
+    let git = std::env::split_paths(&path)
+        .map(|it| it.join("git"))
+        .find(|it| it.is_file());
+    std::fs::create_dir(bench.at("only-git")).expect("created");
+    std::os::unix::fs::symlink(git.expect("git"), bench.at("only-git/git")).expect("linked");
+    let mut land = bench.land_command(MAIN, &commit, &[]);
+    refused(
+        run(land.env("PATH", bench.at("only-git"))),
+        "install git-lfs",
+    );
+    let (store, away) = (bench.at("clone/.git/lfs/objects"), bench.at("away"));
+    std::fs::rename(&store, &away).expect("moved");
+    refused(bench.redlatch_land(&commit, &[]), "git lfs fetch");
+    let _ = std::fs::remove_dir_all(&store);
+    std::fs::rename(&away, &store).expect("moved");
+    bench.redlatch_land(&commit, &[]).ok();
+    for content in ["first", "second"] {
+        let id = Digest::of(content.as_bytes()).to_string();
+        let file = format!("repo.git/lfs/objects/{}/{}/{id}", &id[..2], &id[2..4]);
+        assert_eq!(
+            std::fs::read_to_string(bench.at(&file)).expect("uploaded"),
+            content
+        );
+    }
+    bench.git(&["remote", "add", "origin", "../repo.git"]).ok();
+    // A new branch needs no content that another branch has.
+    std::fs::remove_dir_all(&store).expect("removed");
+    run(&mut bench.land_command("copy", &commit, &[])).ok();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -182,9 +361,9 @@ async fn resumes_an_interrupted_landing_by_its_intent() {
     let b = &bench.commits[1];
     bench.cluster.set_behaviour(2, NodeBehaviour::Nothing);
     bench.cluster.set_behaviour(3, NodeBehaviour::Nothing);
-    let result = bench.redlatch_land(b, &[]);
+    let result = bench.redlatch_land(b, &["--wait", "5"]);
     assert_eq!(result.code, 4, "{}", result.text);
-    result.refused("status_missing");
+    assert!(result.refused("status_missing").contains("--intent"));
     bench.cluster.set_behaviour(2, NodeBehaviour::Truth);
     bench.cluster.set_behaviour(3, NodeBehaviour::Truth);
     let intent = *bench
@@ -341,7 +520,7 @@ async fn reports_a_branch_that_moved_without_the_gate() {
 #[tokio::test(flavor = "multi_thread")]
 async fn refuses_a_repository_without_a_gate() {
     let bench = Bench::new().await;
-    crate::bench::git_in(bench.folder.path(), &["init", "-q", "--bare", "open.git"]).ok();
+    git_in(bench.folder.path(), &["init", "-q", "--bare", "open.git"]).ok();
     let (config, repo) = (bench.path("agent.toml"), bench.path("open.git"));
     let clone = bench.path("clone");
     let b = &bench.commits[1];
@@ -353,7 +532,8 @@ async fn refuses_a_repository_without_a_gate() {
     };
     land(&repo).refused("no gate in front");
     let result = land(&bench.path("nowhere.git"));
-    assert_eq!(result.code, 4, "{}", result.text);
+    assert_eq!(result.code, 2, "no retry helps: {}", result.text);
+    result.refused("check --repo");
 }
 
 #[tokio::test(flavor = "multi_thread")]
