@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks that everything for a build is installed. `make demo`, `make test` and `.ci/run` begin with this script. With
 # --tests it also checks for the programs that tests run: Chromium for the console, `ip` for the hosts of the founding
-# test, git-lfs, zstd and curl.
+# test, git-lfs and curl.
 #
 # If nothing is missing, it prints nothing, changes nothing and exits with 0. If packages are missing, root
 # installs them with apt-get; other users get the command to run, and exit code 2. The script never installs Rust:
@@ -13,7 +13,7 @@ packages="build-essential git libclang-dev"
 needs_tests=false
 if [ "${1:-}" = --tests ]; then
     needs_tests=true
-    packages="$packages chromium iproute2 git-lfs zstd curl ca-certificates"
+    packages="$packages chromium iproute2 git-lfs curl ca-certificates"
 fi
 install_line="apt-get install -y $packages"
 
@@ -51,7 +51,7 @@ missing_packages() {
     has_libclang || echo libclang
     if [ "$needs_tests" = true ]; then
         has_chromium || echo chromium
-        for tool in ip git-lfs zstd curl update-ca-certificates; do
+        for tool in ip git-lfs curl update-ca-certificates; do
             PATH="$PATH:/usr/sbin" command -v "$tool" >/dev/null 2>&1 || echo "$tool"
         done
     fi
