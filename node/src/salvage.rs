@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_journal::State;
 use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_raft::engine::{RocksEngine, StorageFault};
+use redlatch_raft::engine::{DB_FOLDER, RocksEngine, StorageFault};
 use redlatch_raft::salvage::{LogEnd, StoppedStore};
 
 /// The journal of a node that does not run.
@@ -13,14 +13,23 @@ use redlatch_raft::salvage::{LogEnd, StoppedStore};
 pub struct StoppedNode {
     data: PathBuf,
     store: StoppedStore<RocksEngine>,
+    has_damaged_log: bool,
 }
 
 /// Why the journal of a stopped node cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot read the journal in {}: {fault}", data.display())]
+#[error("cannot read the journal in {}: {}", data.display(), reason(data, fault))]
 pub struct SalvageFailure {
     data: PathBuf,
     fault: StorageFault,
+}
+
+/// RocksDB reports a missing store as a failed disk.
+fn reason(data: &Path, fault: &StorageFault) -> String {
+    match data.join(DB_FOLDER).try_exists() {
+        Ok(false) => format!("it has no folder `{DB_FOLDER}`"),
+        Ok(true) | Err(_) => fault.to_string(),
+    }
 }
 
 impl ProcessError for SalvageFailure {
@@ -52,11 +61,22 @@ impl StoppedNode {
     /// # Errors
     /// [`SalvageFailure`] if the folder has no journal, or if the node still runs.
     pub fn open(data: &Path) -> Result<StoppedNode, SalvageFailure> {
-        let opened = RocksEngine::open_read_only(data);
+        let engine = RocksEngine::open_read_only(data).map_err(failure_of(data))?;
         Ok(StoppedNode {
             data: data.to_owned(),
-            store: StoppedStore::new(opened.map_err(failure_of(data))?),
+            has_damaged_log: engine.had_damaged_log(),
+            store: StoppedStore::new(engine),
         })
+    }
+
+    /// The data folder.
+    pub fn data(&self) -> &Path {
+        &self.data
+    }
+
+    /// Whether the write-ahead log is damaged. Then only what was written before the damage is read.
+    pub fn has_damaged_log(&self) -> bool {
+        self.has_damaged_log
     }
 
     /// Number of leaves that the node had applied, up to the first one that it lacked.
@@ -124,6 +144,7 @@ mod tests {
         let folder = std::env::temp_dir().join(format!("redlatch-salvage-{}", std::process::id()));
         let missing = StoppedNode::open(&folder).expect_err("no folder");
         assert_eq!(missing.code(), ExitCode::Usage);
+        assert!(missing.to_string().ends_with("it has no folder `db`"));
         let options = RocksOptions { ballast_bytes: 0 };
         let running = RocksEngine::open(&folder, options).expect("a new store");
         let locked = StoppedNode::open(&folder).expect_err("the node runs");

@@ -18,7 +18,7 @@ use redlatch_node::{
     NodeConfig, NodeFiles, NodeParts, NodeProcess, StartFailure, data_folder, restore,
 };
 use redlatch_raft::engine::{RocksEngine, RocksOptions};
-use redlatch_raft::node::StartError;
+use redlatch_raft::node::{StartError, cut_log_mark};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
 use redlatch_types::OrganismId;
@@ -79,8 +79,8 @@ impl Service for Node {
         diagnostics: Diagnostics,
         starting: &Condition,
     ) -> Result<Self::Process, Failure> {
-        let (data, organism) = (config.data.clone(), files.organism);
-        let engine = world::blocking(move || open(&data, organism)).await?;
+        let (data, organism, may_rejoin) = (config.data.clone(), files.organism, config.rejoin);
+        let engine = world::blocking(move || open(&data, organism, may_rejoin)).await?;
         starting.unmet("waiting for a majority of the nodes");
         // Only the beginning needs the bundle. Until then `/readyz` says that it is missing.
         let bundle_digest = founding::bundle_digest(&config.genesis, &files.genesis)
@@ -130,10 +130,15 @@ impl Service for Node {
     }
 }
 
-/// Opens the store of a data directory, if it belongs to this organism.
-fn open(data: &Path, organism: OrganismId) -> Result<RocksEngine, StartFailure> {
+/// Opens the store of a data directory, if it belongs to this organism. A damaged log is cut only if
+/// the node may rejoin.
+fn open(data: &Path, organism: OrganismId, may_rejoin: bool) -> Result<RocksEngine, StartFailure> {
     data_folder::claim(data, organism)?;
-    let opened = RocksEngine::open(data, RocksOptions::default());
+    let options = RocksOptions::default();
+    let opened = match may_rejoin {
+        true => RocksEngine::open_cutting(data, options, &cut_log_mark()),
+        false => RocksEngine::open(data, options),
+    };
     opened.map_err(|fault| StartFailure::Raft(StartError::Storage(fault)))
 }
 

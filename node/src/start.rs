@@ -98,6 +98,14 @@ impl ProcessError for StartFailure {
             F::Raft(StartError::Storage(StorageFault::Locked { .. })) => {
                 "another process runs on this data directory: stop it first"
             }
+            F::Raft(StartError::Storage(fault)) if fault.is_damaged_log() => {
+                "start it once with `--set rejoin=true` (a service: docs/runbook/lost-node.md); it drops the damaged end of its log and comes back as a learner. If a majority is damaged, use docs/runbook/lost-majority.md instead"
+            }
+            F::Fatal(FatalCause::Storage(fault)) | F::Raft(StartError::Storage(fault))
+                if matches!(fault.first(), StorageFault::Corrupt { .. }) =>
+            {
+                "check disk and file system. If the damage stays, move the data folder aside and start once with `--set rejoin=true` (docs/runbook/lost-node.md); the node comes back as a learner"
+            }
             F::Fatal(FatalCause::Storage(_)) | F::Raft(StartError::Storage(_)) => {
                 "check disk and file system, then start again; the other nodes have everything that was acknowledged"
             }
@@ -112,6 +120,18 @@ mod tests {
     use redlatch_types::Digest;
 
     use super::*;
+
+    #[test]
+    fn a_damaged_store_has_a_way_back() {
+        let hint = |fault| StartFailure::Raft(StartError::Storage(fault)).hint();
+        let torn = hint(StorageFault::damaged_log("checksum mismatch")).expect("a hint");
+        assert!(torn.starts_with("start it once with `--set rejoin=true`"));
+        let other = hint(StorageFault::Corrupt {
+            what: "a table".into(),
+            detail: "checksum mismatch".into(),
+        });
+        assert!(other.expect("a hint").contains("move the data folder"));
+    }
 
     #[test]
     fn bad_input_has_its_own_exit_code() {

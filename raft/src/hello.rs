@@ -43,7 +43,8 @@ pub(crate) struct RolledBack {
 /// If the configuration allows a return, a node whose disk has lost data may come back. The result
 /// is then a vote and an incarnation above everything that a majority of the other voters
 /// remembers. In this case an empty disk always counts as lost, even if no peer remembers it. So if
-/// most disks are lost, the organism stops and does not start anew.
+/// most disks are lost, the organism stops and does not start anew. A disk whose damaged log was cut
+/// also counts as lost. The cut needed the same setting, so later boots do not need it again.
 pub(crate) async fn check_own_disk<E: Engine>(
     shared: &Shared<E>,
     may_rejoin: bool,
@@ -54,11 +55,14 @@ pub(crate) async fn check_own_disk<E: Engine>(
     answers.insert(shared.own_id, shared.memory.table());
     let disk = shared.memory.disk();
     let is_empty = disk.last_log.is_none() && shared.rejoined.since() == DiskCoveredSince::Always;
+    let must_rejoin = shared.rejoined.was_log_cut() || (may_rejoin && is_empty);
     loop {
         match judge_hello(shared.own_id, &disk, &answers, &voters) {
-            HelloVerdict::Start if !(may_rejoin && is_empty) => return Ok(None),
-            HelloVerdict::Start | HelloVerdict::RolledBack { .. } if may_rejoin => {
-                if let Some(floor) = floor_above_others(shared.own_id, &answers, &voters) {
+            HelloVerdict::Start if !must_rejoin => return Ok(None),
+            HelloVerdict::Start | HelloVerdict::RolledBack { .. } if may_rejoin || must_rejoin => {
+                if let Some(mut floor) = floor_above_others(shared.own_id, &answers, &voters) {
+                    // The disk may hold a vote that no table has. The floor must not lower it.
+                    floor.vote.term = floor.vote.term.max(disk.vote.term.saturating_add(1));
                     return Ok(Some(floor));
                 }
             }

@@ -60,6 +60,7 @@ use crate::{campaign, exchange, hello};
 mod begin;
 mod leaves;
 
+pub use crate::rejoined::cut_log_mark;
 pub use begin::BeginError;
 
 /// The configuration of a node.

@@ -8,6 +8,17 @@ use crate::engine::{Durability, Engine, Family, StorageFault, WriteBatch, framed
 const REJOIN_KEY: &[u8] = b"peer/rejoin";
 /// In the record: the `Rejoin` is not journaled yet.
 const NOT_JOURNALED: u64 = u64::MAX;
+/// In the record: a damaged log was cut, and the return has not begun. Earlier builds refuse this
+/// value, so they cannot vote with such a store either.
+const LOG_CUT: &[u8] = b"cut";
+
+/// The mark for a store whose damaged log is cut. The lost end may have had a vote or an
+/// acknowledged entry, even if no peer remembers it. So a node with this mark comes back as a learner.
+pub fn cut_log_mark() -> WriteBatch {
+    let mut batch = WriteBatch::new();
+    batch.put(Family::Meta, REJOIN_KEY, framed(LOG_CUT));
+    batch
+}
 
 /// From which entry on the roster refers to this node's current disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +36,7 @@ pub(crate) enum DiskCoveredSince {
 pub(crate) struct RejoinRecord<E> {
     engine: E,
     since: Mutex<DiskCoveredSince>,
+    was_log_cut: bool,
 }
 
 impl<E: Engine> RejoinRecord<E> {
@@ -33,14 +45,23 @@ impl<E: Engine> RejoinRecord<E> {
     /// # Errors
     /// Any fault of the store. `Corrupt` if the record is damaged.
     pub(crate) fn open(engine: E) -> Result<Self, StorageFault> {
-        let since = match engine.get(Family::Meta, REJOIN_KEY)? {
+        let stored = engine.get(Family::Meta, REJOIN_KEY)?;
+        let was_log_cut = stored == Some(framed(LOG_CUT));
+        let since = match stored {
             None => DiskCoveredSince::Always,
+            Some(_) if was_log_cut => DiskCoveredSince::Unknown,
             Some(stored) => decode(&stored).map_err(|fault| engine.record_fault(fault))?,
         };
         Ok(Self {
             engine,
             since: Mutex::new(since),
+            was_log_cut,
         })
+    }
+
+    /// Whether the store had the [`cut_log_mark`] at this boot. [`Self::begin`] replaces the mark.
+    pub(crate) fn was_log_cut(&self) -> bool {
+        self.was_log_cut
     }
 
     /// The current value.
@@ -101,6 +122,24 @@ mod tests {
 
     use super::*;
     use crate::engine::SimDisk;
+
+    #[test]
+    fn no_roster_covers_a_disk_whose_log_was_cut() {
+        let disk = SimDisk::new();
+        let engine = disk.open_cutting(&cut_log_mark()).expect("opens");
+        let intact = RejoinRecord::open(engine).expect("readable");
+        assert!(!intact.was_log_cut() && intact.roster_covers_disk(None));
+        let mut batch = WriteBatch::new();
+        batch.put(Family::Log, "entry", "");
+        block_on(intact.engine.write(batch, Durability::Buffered)).expect("written");
+        assert!(disk.damage());
+        assert!(disk.open().is_err_and(|fault| fault.is_damaged_log()));
+        disk.open_cutting(&cut_log_mark()).expect("opens");
+        disk.power_loss(0);
+        let cut = RejoinRecord::open(disk.open().expect("opens")).expect("readable");
+        assert!(cut.was_log_cut() && !cut.roster_covers_disk(Some(1_000)));
+        assert!(decode(&framed(LOG_CUT)).is_err(), "as in earlier builds");
+    }
 
     #[test]
     fn the_roster_covers_the_new_disk_from_the_rejoin_on() {

@@ -5,6 +5,9 @@ use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::oneshot;
 
+/// The damaged part in [`StorageFault::damaged_log`].
+const WRITE_AHEAD_LOG: &str = "write-ahead log";
+
 /// Why the store cannot be used. Every fault ends the process, and nothing is retried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StorageFault {
@@ -79,6 +82,19 @@ pub enum StorageFault {
 }
 
 impl StorageFault {
+    /// A record of the write-ahead log is damaged, and all batches before it can be read.
+    pub fn damaged_log(detail: impl Into<String>) -> StorageFault {
+        StorageFault::Corrupt {
+            what: WRITE_AHEAD_LOG.into(),
+            detail: detail.into(),
+        }
+    }
+
+    /// Whether this is a [`StorageFault::damaged_log`].
+    pub fn is_damaged_log(&self) -> bool {
+        matches!(self.first(), StorageFault::Corrupt { what, .. } if what == WRITE_AHEAD_LOG)
+    }
+
     /// The first fault of the store: the one to report.
     pub fn first(&self) -> &StorageFault {
         match self {

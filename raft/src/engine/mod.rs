@@ -20,9 +20,11 @@
 //!    succeeded. This also makes every earlier `Buffered` batch durable.
 //! 4. The first failed write or sync is final. The engine does not retry it, and every later call
 //!    fails. The caller must end the process. The next process may open the store again.
+//! 5. `open` refuses a damaged write-ahead log. Only `open_cutting` drops the damaged record and all
+//!    later ones. No process opens the store afterwards without the caller's mark in it.
 //!
-//! This module does not know what is stored. The modules that write define the layouts. It does not
-//! repair, resume or fall back.
+//! This module does not know what is stored. The modules that write define the layouts. It never
+//! repairs, resumes or falls back by itself.
 
 mod batch;
 mod fault;

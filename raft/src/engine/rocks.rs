@@ -10,6 +10,7 @@
 //!   <dir>/ballast   reserved space, so that a node can stop cleanly on a full volume
 //!   <dir>/stopped   why the last process stopped, if the disk was the reason
 //!   <dir>/db/       RocksDB
+//!   <dir>/db/cut    exists from before a damaged log is cut until the caller's mark is durable
 //! ```
 //!
 //! The caller writes to the page cache, which takes microseconds. Only the thread waits for the
@@ -42,6 +43,17 @@ use super::{
 
 /// The folder with RocksDB's files, in the data folder.
 pub const DB_FOLDER: &str = "db";
+
+/// While this file exists in [`DB_FOLDER`], the log counts as damaged. It moves with the store.
+const CUT_FILE: &str = "cut";
+
+/// A process that is killed during a write leaves half a record at the end. This recovery drops it,
+/// because it was never acknowledged. It refuses any other damage. `AbsoluteConsistency` would not
+/// open after a kill.
+const REFUSE_DAMAGE: DBRecoveryMode = DBRecoveryMode::TolerateCorruptedTailRecords;
+
+/// This recovery silently drops a damaged record and all later ones, acknowledged or not.
+const CUT_AT_DAMAGE: DBRecoveryMode = DBRecoveryMode::PointInTime;
 
 /// Default size of the ballast file.
 pub const BALLAST_BYTES: u64 = 64 << 20;
@@ -115,6 +127,8 @@ struct Store {
     dir: PathBuf,
     /// Whether nothing in `dir` may change, not even because of a fault.
     is_read_only: bool,
+    /// Whether the log was damaged at the open. The store shows the batches before the damage.
+    had_damaged_log: bool,
 }
 
 type SyncReply = oneshot::Sender<Result<(), StorageFault>>;
@@ -134,16 +148,44 @@ impl RocksEngine {
     /// `Locked` if another process has opened it. `Full` if the ballast does not fit. `Corrupt` if
     /// the log or a file is damaged. Also `Io` and the faults of the format record.
     pub fn open(dir: &Path, options: RocksOptions) -> Result<Self, StorageFault> {
+        Self::open_with(dir, options, None)
+    }
+
+    /// Like [`RocksEngine::open`], but cuts a damaged log before the damage, and then stores `mark`
+    /// durably. Acknowledged batches may be lost then. A store without damage gets no mark.
+    ///
+    /// # Errors
+    /// As [`RocksEngine::open`], except for [`StorageFault::damaged_log`].
+    pub fn open_cutting(
+        dir: &Path,
+        options: RocksOptions,
+        mark: &WriteBatch,
+    ) -> Result<Self, StorageFault> {
+        Self::open_with(dir, options, Some(mark))
+    }
+
+    fn open_with(
+        dir: &Path,
+        options: RocksOptions,
+        mark: Option<&WriteBatch>,
+    ) -> Result<Self, StorageFault> {
         let lock = lock(dir)?;
-        let db = open_db(dir)?;
+        let (db, mark) = match open_undamaged(dir) {
+            Err(fault) if fault.is_damaged_log() && mark.is_some() => (cut_log(dir)?, mark),
+            opened => (opened?, None),
+        };
         let store = Arc::new(Store {
             db,
             fuse: Fuse::new(),
             dir: dir.to_owned(),
             is_read_only: false,
+            had_damaged_log: mark.is_some(),
         });
         ensure_ballast(dir, options.ballast_bytes)?;
         store.ensure_format()?;
+        if let Some(mark) = mark {
+            store.finish_cut(mark)?;
+        }
         report_last_stop(dir);
         let (waiting, queue) = mpsc::channel();
         let syncer = {
@@ -164,7 +206,7 @@ impl RocksEngine {
     }
 
     /// Opens the store of a stopped node for reading. Changes nothing in `dir`, and refuses every
-    /// write.
+    /// write. Reads a damaged log up to the damage: see [`RocksEngine::had_damaged_log`].
     ///
     /// # Errors
     /// `Locked` if a process has opened the store. `Io` if there is none in `dir`. Also `Corrupt`
@@ -176,29 +218,23 @@ impl RocksEngine {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(io_fault("opening the data directory", &error)),
         };
-        let mut options = db_options();
-        options.create_if_missing(false);
-        options.create_missing_column_families(false);
-        let path = dir.join(DB_FOLDER);
-        let found = DB::list_cf(&options, &path);
-        let opened = found.and_then(|found| {
-            DB::open_cf_descriptors_read_only(&options, &path, families(found), false)
-        });
-        let store = Arc::new(Store {
-            db: opened.map_err(|error| rocks_fault("opening", &error))?,
-            fuse: Fuse::new(),
-            dir: dir.to_owned(),
-            is_read_only: true,
-        });
-        store.check_format()?;
+        let store = match Store::read(dir, REFUSE_DAMAGE) {
+            Err(StorageFault::Corrupt { .. }) => Store::read(dir, CUT_AT_DAMAGE)?,
+            read => read?,
+        };
         Ok(Self {
             open: Arc::new(OpenStore {
-                store,
+                store: Arc::new(store),
                 waiting: None,
                 syncer: None,
                 _lock: lock,
             }),
         })
+    }
+
+    /// Whether the log was damaged at the open. The store may then lack acknowledged batches.
+    pub fn had_damaged_log(&self) -> bool {
+        self.open.store.had_damaged_log
     }
 }
 
@@ -318,6 +354,37 @@ impl Engine for RocksEngine {
 }
 
 impl Store {
+    /// Opens RocksDB without a change of its files, and checks the format.
+    fn read(dir: &Path, recovery: DBRecoveryMode) -> Result<Store, StorageFault> {
+        let mut options = db_options(recovery);
+        options.create_if_missing(false);
+        options.create_missing_column_families(false);
+        let path = dir.join(DB_FOLDER);
+        let found = DB::list_cf(&options, &path);
+        let opened = found.and_then(|found| {
+            DB::open_cf_descriptors_read_only(&options, &path, families(found), false)
+        });
+        let store = Store {
+            db: opened.map_err(|error| rocks_fault("opening", &error))?,
+            fuse: Fuse::new(),
+            dir: dir.to_owned(),
+            is_read_only: true,
+            had_damaged_log: recovery == CUT_AT_DAMAGE || is_being_cut(dir)?,
+        };
+        store.check_format()?;
+        Ok(store)
+    }
+
+    /// Syncs the mark, and only then removes [`CUT_FILE`].
+    fn finish_cut(&self, mark: &WriteBatch) -> Result<(), StorageFault> {
+        self.write(mark)?;
+        self.sync()?;
+        let folder = self.dir.join(DB_FOLDER);
+        fs::remove_file(folder.join(CUT_FILE))
+            .and_then(|()| File::open(&folder)?.sync_all())
+            .map_err(|error| io_fault("cutting the damaged log", &error))
+    }
+
     /// The loop of the thread that syncs.
     fn sync_for(&self, queue: &Receiver<SyncReply>) {
         loop {
@@ -496,12 +563,42 @@ fn hold(file: File, dir: &Path) -> Result<File, StorageFault> {
     }
 }
 
+fn is_being_cut(dir: &Path) -> Result<bool, StorageFault> {
+    let found = fs::exists(dir.join(DB_FOLDER).join(CUT_FILE));
+    found.map_err(|error| io_fault("opening the data directory", &error))
+}
+
+/// Opens RocksDB if nothing is damaged. Reports [`StorageFault::damaged_log`] if a cut would help.
+fn open_undamaged(dir: &Path) -> Result<DB, StorageFault> {
+    if is_being_cut(dir)? {
+        return Err(StorageFault::damaged_log("its cut was interrupted"));
+    }
+    open_db(dir, REFUSE_DAMAGE).map_err(|fault| match fault {
+        StorageFault::Corrupt { detail, .. } if Store::read(dir, CUT_AT_DAMAGE).is_ok() => {
+            StorageFault::damaged_log(detail)
+        }
+        fault => fault,
+    })
+}
+
+/// Opens RocksDB, which deletes the damaged log. [`CUT_FILE`] is durable before that, because
+/// afterwards nothing else shows the loss.
+fn cut_log(dir: &Path) -> Result<DB, StorageFault> {
+    let folder = dir.join(DB_FOLDER);
+    File::create(folder.join(CUT_FILE))
+        .and_then(|file| file.sync_all())
+        .and_then(|()| File::open(&folder)?.sync_all())
+        .map_err(|error| io_fault("cutting the damaged log", &error))?;
+    tracing::warn!("the write-ahead log is damaged, and is cut before the damage");
+    open_db(dir, CUT_AT_DAMAGE)
+}
+
 /// Opens RocksDB. If the volume is full, frees the ballast and tries once more. Nothing has been
 /// acknowledged yet, so this retry hides no fault.
-fn open_db(dir: &Path) -> Result<DB, StorageFault> {
+fn open_db(dir: &Path, recovery: DBRecoveryMode) -> Result<DB, StorageFault> {
     let path = dir.join(DB_FOLDER);
     let open = || {
-        let options = db_options();
+        let options = db_options(recovery);
         let found = match path.join("CURRENT").exists() {
             true => DB::list_cf(&options, &path)?,
             false => Vec::new(),
@@ -521,16 +618,12 @@ fn open_db(dir: &Path) -> Result<DB, StorageFault> {
     }
 }
 
-fn db_options() -> Options {
+fn db_options(recovery: DBRecoveryMode) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_paranoid_checks(true);
-    // A process that is killed during a write leaves half a record at the end. Recovery drops it,
-    // because it was never acknowledged. Any other damage is refused. The default (`PointInTime`)
-    // would silently drop everything after a flipped bit, and `AbsoluteConsistency` would not open
-    // after a kill.
-    options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
+    options.set_wal_recovery_mode(recovery);
     // Refuse to open if a log file is missing, or shorter than when it was last synced.
     options.set_track_and_verify_wals_in_manifest(true);
     // A recycled file has old content after its end, so half a record would look like damage.

@@ -8,7 +8,7 @@
 //!
 //!   kill        the process ends, the operating system lives: pending stays
 //!   power_loss  durable, and as many of the oldest pending batches as the caller says
-//!   damage      power loss, with flipped bits in what was not synced: no process can open it any more
+//!   damage      power loss that tears what was not synced: only `open_cutting` opens the disk
 //!   rollback    an earlier durable image, as a restored VM snapshot would give
 //! ```
 //!
@@ -68,7 +68,7 @@ struct Disk {
     /// A failed fsync has dropped the data after this batch. Later fsyncs report success but do not
     /// restore it.
     lost_after: Option<u64>,
-    /// Whether a bit in the unsynced end of the log has flipped.
+    /// Whether a record in the unsynced end of the log is torn.
     damaged: bool,
     /// Grows when the process that opened the disk ends. Calls with an earlier number fail.
     boot: u64,
@@ -182,17 +182,28 @@ impl SimDisk {
     /// `Locked` if another engine is open. `Corrupt` if the log is damaged. Also the faults of the
     /// format record.
     pub fn open(&self) -> Result<SimEngine, StorageFault> {
+        self.open_with(None)
+    }
+
+    /// Like [`SimDisk::open`], but cuts a damaged log before the damage, and then stores `mark`
+    /// durably. A disk without damage gets no mark.
+    ///
+    /// # Errors
+    /// As [`SimDisk::open`], except for a damaged log.
+    pub fn open_cutting(&self, mark: &WriteBatch) -> Result<SimEngine, StorageFault> {
+        self.open_with(Some(mark))
+    }
+
+    fn open_with(&self, mark: Option<&WriteBatch>) -> Result<SimEngine, StorageFault> {
         let mut disk = self.lock();
         if disk.open.strong_count() > 0 {
             return Err(StorageFault::Locked {
                 path: "simulated disk".into(),
             });
         }
-        if disk.damaged {
-            return Err(StorageFault::Corrupt {
-                what: "write-ahead log".into(),
-                detail: "a record does not fit its checksum".into(),
-            });
+        if disk.damaged && mark.is_none() {
+            let detail = "a record does not fit its checksum";
+            return Err(StorageFault::damaged_log(detail));
         }
         disk.end_process();
         let all = disk.written;
@@ -205,6 +216,13 @@ impl SimDisk {
         } else {
             let meta = &disk.visible.maps[Family::Meta.slot()];
             format::judge(meta.get(FORMAT_KEY).map(Vec::as_slice))?;
+        }
+        if disk.damaged
+            && let Some(mark) = mark
+        {
+            disk.visible.apply(mark);
+            disk.durable.apply(mark);
+            disk.damaged = false;
         }
         let process = Arc::new(());
         disk.open = Arc::downgrade(&process);
@@ -223,7 +241,8 @@ impl SimDisk {
     }
 
     /// Cuts the power. The durable batches stay, and the oldest `keep` of the unsynced ones. The
-    /// log can end at any batch, but never inside one. Returns how many batches were lost.
+    /// log then ends between two batches. A real power loss can also tear a record: see
+    /// [`SimDisk::damage`]. Returns how many batches were lost.
     pub fn power_loss(&self, keep: usize) -> usize {
         let mut disk = self.lock();
         let keep = keep.min(disk.pending.len());
@@ -235,9 +254,9 @@ impl SimDisk {
         lost
     }
 
-    /// Cuts the power and flips a bit in the unsynced data. Like the real engine, this one then
-    /// refuses to open, because the same damage could have hit acknowledged data. Returns whether
-    /// there was unsynced data.
+    /// Cuts the power and tears the unsynced data, as zeros or a flipped bit do. Like the real
+    /// engine, this one then opens only by [`SimDisk::open_cutting`], because the same damage could
+    /// have hit acknowledged data. Returns whether there was unsynced data.
     pub fn damage(&self) -> bool {
         let mut disk = self.lock();
         disk.damaged |= !disk.pending.is_empty();

@@ -125,6 +125,68 @@ fn a_flipped_bit_never_changes_a_value() {
     assert_eq!(batches_after_opening(dir.path(), &log, &flipped), None);
 }
 
+/// A store whose last batch ends in zeros, as a power loss can leave it.
+fn store_with_torn_log(dir: &Path) {
+    let log = store_with_one_log(dir);
+    let mut bytes = fs::read(&log).expect("readable");
+    let length = bytes.len();
+    bytes[length - 9..].fill(0);
+    fs::write(log, bytes).expect("written");
+}
+
+fn open_cutting(dir: &Path, options: RocksOptions) -> Result<RocksEngine, StorageFault> {
+    let mut mark = WriteBatch::new();
+    mark.put(Family::Meta, "mark", "");
+    RocksEngine::open_cutting(dir, options, &mark)
+}
+
+/// The number of batches in the store, and whether it has the mark.
+fn content(engine: Result<RocksEngine, StorageFault>) -> (u64, bool) {
+    let engine = engine.expect("the store must open");
+    let rows = engine.scan(Family::Log, &[], &[u8::MAX; 9], usize::MAX);
+    let mark = engine.get(Family::Meta, b"mark").expect("readable");
+    (rows.expect("readable").len() as u64, mark.is_some())
+}
+
+#[test]
+fn a_torn_log_can_be_read_and_opens_only_with_a_mark() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = dir.path();
+    store_with_torn_log(dir);
+    let read = RocksEngine::open_read_only(dir);
+    assert!(read.as_ref().is_ok_and(RocksEngine::had_damaged_log));
+    assert_eq!(content(read), (ROWS - 1, false));
+    for _ in 0..2 {
+        assert!(open(dir).is_err_and(|fault| fault.is_damaged_log()));
+    }
+    assert_eq!(content(open_cutting(dir, OPTIONS)), (ROWS - 1, true));
+    assert_eq!(content(open(dir)), (ROWS - 1, true));
+}
+
+#[test]
+fn a_cut_that_ends_before_its_mark_leaves_the_log_damaged() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = dir.path();
+    store_with_torn_log(dir);
+    // This open fails after RocksDB has dropped the damaged log.
+    let ballast_bytes = 1 << 60;
+    assert!(open_cutting(dir, RocksOptions { ballast_bytes }).is_err());
+    drop(open_db(dir, REFUSE_DAMAGE).expect("RocksDB must see no damage any more"));
+    assert!(open(dir).is_err_and(|fault| fault.is_damaged_log()));
+    assert_eq!(content(open_cutting(dir, OPTIONS)), (ROWS - 1, true));
+}
+
+#[test]
+fn cuts_and_marks_nothing_but_a_damaged_log() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = dir.path();
+    store_with_one_log(dir);
+    assert_eq!(content(open_cutting(dir, OPTIONS)), (ROWS, false));
+    fs::write(dir.join("db/CURRENT"), "damaged").expect("written");
+    assert!(open_cutting(dir, OPTIONS).is_err_and(|fault| !fault.is_damaged_log()));
+    assert_eq!(is_being_cut(dir), Ok(false));
+}
+
 #[test]
 fn a_missing_log_file_never_leaves_a_gap() {
     let dir = tempfile::tempdir().expect("temporary directory");
