@@ -1,5 +1,5 @@
 //! Tests the recovery of a development organism that has lost all nodes, with the commands of
-//! docs/recovery.md. `runbook.rs` tests the steps of an operator in production.
+//! docs/recovery.md, and stores with a torn log. `runbook.rs` tests the steps of an operator in production.
 
 use std::path::Path;
 
@@ -10,6 +10,7 @@ use redlatch_tests::{binary, eventually, repository};
 use rustix::process::Signal;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
+const USAGE: i32 = 2;
 const REFUSED: i32 = 3;
 /// The folders in the manual.
 const MANUAL_ORGANISM: &str = "--dir /tmp/organism ";
@@ -63,6 +64,93 @@ fn a_development_organism_is_restored_by_one_command() {
     damage_is_noticed(&organism, &format!("{backups}/organism"));
     dev.signal(Signal::TERM);
     assert!(dev.wait("redlatch dev stops").success());
+}
+
+/// A power loss tears the log of n3. No peer can show that n3 has lost anything.
+#[test]
+fn a_torn_log_can_be_read_and_its_node_returns_without_a_vote() {
+    let mut organism = Organism::start("torn");
+    let backup = organism.path("backup");
+    let saved = organism.tool(&["snapshot", "save", &backup]);
+    saved.assert_exit(0, &["checked"]);
+    let landed = organism.land(&organism.commit("later"), LAND_TIMEOUT_S);
+    landed.assert_exit(0, &[]);
+    organism.kill("n3");
+    tear_log(&organism, "n3");
+    let data = organism.disk("n3").display().to_string();
+    let read = organism.tool(&["recover", "collect", &backup, "--store", &data]);
+    read.assert_exit(0, &["its log is damaged", "leaves more than the backup"]);
+    organism.spawn_with("n3", &[]);
+    let (code, said) = organism.wait_for_exit("n3");
+    assert_eq!(code, Some(1), "{said}");
+    assert!(said.contains("once with `--set rejoin=true`"), "{said}");
+
+    // n3 cuts its log, and ends before a majority has answered. Only its disk knows of the cut.
+    organism.kill("n2");
+    organism.spawn_with("n3", &["rejoin=true"]);
+    eventually("n3 has opened its store", STEP_TIMEOUT, || {
+        let waits = organism.unready_reason("n3");
+        waits.contains("waiting for a majority").then_some(())
+    });
+    organism.kill("n3");
+    organism.start_again("n2");
+    organism.spawn_with("n3", &[]);
+    let back = organism.tool(&["-o", "json", "node", "rejoin", "n3"]);
+    assert_eq!(back.json()["seat"], "learner", "{back:#?}");
+    let promotion = eventually("n3 has caught up", STEP_TIMEOUT, || {
+        let asked = organism.tool_as("operator", &[], &["node", "promote", "n3"]);
+        let intent = (asked.code == Some(0)).then(|| asked.json()["intent"].clone())?;
+        intent.as_str().map(str::to_owned)
+    });
+    organism.approve("approver", &promotion).assert_exit(0, &[]);
+    organism.wait_ready("n3");
+
+    organism.kill_all();
+    tear_log(&organism, "n1");
+    tear_log(&organism, "n2");
+    restores_an_older_backup_beside_the_disks(&organism, &backup);
+}
+
+/// Appends a record to the write-ahead log of a stopped node. Its header is whole, and its bytes are zeros.
+fn tear_log(organism: &Organism, node: &str) {
+    /// No record crosses the end of a block of RocksDB's log.
+    const BLOCK_BYTES: usize = 32 << 10;
+    let files = std::fs::read_dir(organism.disk(node).join("db")).expect("a store");
+    let files = files.map(|it| it.expect("readable").path());
+    let log = files.filter(|it| it.extension() == Some("log".as_ref()));
+    let log = log.max().expect("a log");
+    let mut bytes = std::fs::read(&log).expect("readable");
+    if BLOCK_BYTES - bytes.len() % BLOCK_BYTES < 64 {
+        bytes.resize(bytes.len().next_multiple_of(BLOCK_BYTES), 0);
+    }
+    // Checksum, length 32, and the type of a whole record.
+    bytes.extend([1, 2, 3, 4, 32, 0, 1]);
+    bytes.extend([0; 32]);
+    std::fs::write(&log, bytes).expect("writable");
+}
+
+/// Wrong inputs are refused before the question to confirm. The new history keeps the leaves of the disks.
+fn restores_an_older_backup_beside_the_disks(organism: &Organism, backup: &str) {
+    let parent = organism.tool(&["restore", &organism.path("")]);
+    parent.assert_exit(USAGE, &["name one of the backups in it", backup]);
+    // Even root cannot write below a file.
+    let findings = format!("{backup}/recovery");
+    std::fs::remove_dir_all(&findings).expect("removable");
+    std::fs::write(&findings, "").expect("writable");
+    for command in [&["restore", backup][..], &["recover", "collect", backup]] {
+        let refused = organism.tool(command);
+        refused.assert_exit(1, &["cannot write there", "cp -RL"]);
+        assert!(!refused.err.contains("checked"), "{refused:#?}");
+    }
+    std::fs::remove_file(&findings).expect("removable");
+    let leaves = |command: &[&str]| -> u64 {
+        let answer = organism.tool(&[&["-o", "json"], command].concat());
+        answer.assert_exit(0, &[]);
+        assert!(!answer.err.contains("leaves are lost"), "{answer:#?}");
+        let leaves = answer.json()["leaves"].as_str().map(str::parse);
+        leaves.expect("a text").expect("a number")
+    };
+    assert!(leaves(&["restore", backup, "--yes"]) > leaves(&["snapshot", "verify", backup]));
 }
 
 fn revoke_key_and_raise_red(organism: &mut Organism) {

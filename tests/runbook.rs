@@ -635,6 +635,7 @@ fn lost_majority(organism: &mut Organism, page: &mut Page) {
 
     page.types(organism, "systemctl stop");
     let restore = page.next("redlatch restore");
+    refuses_a_changed_backup_at_once(organism, &restore.command);
     let restored = page.run(organism, &restore);
     restored.assert_exit(0, &[]);
     let lines = restored.out.lines();
@@ -658,6 +659,17 @@ fn lost_majority(organism: &mut Organism, page: &mut Page) {
     let again = on_host(organism, "n1", &restore.command);
     again.assert_exit(REFUSED, &["has taken part in this history"]);
     organism.start_again("n1");
+}
+
+/// The restore notices a changed leaf before it writes anything to the empty disk of n2.
+fn refuses_a_changed_backup_at_once(organism: &mut Organism, restore: &str) {
+    let change = "cp -R /backup/organism /backup/changed && \
+                  LC_ALL=C sed -i s/agent/agenT/ $(find /backup/changed/tile/entries -type f)";
+    in_shell(organism, None, change).assert_exit(0, &[]);
+    let restore = restore.replace("/backup/organism", "/backup/changed");
+    let refused = on_host(organism, "n2", &restore);
+    refused.assert_exit(REFUSED, &["has other leaves than the act keeps"]);
+    assert!(!organism.disk("n2").exists(), "nothing may be written");
 }
 
 /// Types the next command on all hosts but the last. Types it there when people see which host was forgotten.

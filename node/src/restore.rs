@@ -18,7 +18,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
-use redlatch_journal::tiles;
+use redlatch_journal::tiles::{self, TileWriter};
 use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_link::file::{self, FileError};
 use redlatch_link::setup::{self, SetupFailure};
@@ -30,6 +30,7 @@ use redlatch_raft::salvage::StoppedStore;
 use redlatch_raft::seed::{SeedError, Seeded, seed};
 use redlatch_raft::tile_folder::TileFolder;
 use redlatch_types::checkpoint::Checkpoint;
+use redlatch_types::merkle::leaf_hash;
 use redlatch_types::records::{GenesisV1, RootActV1, RosterNode, RosterV1};
 use redlatch_types::{Envelope, Name, NodeId, Signed};
 
@@ -70,6 +71,12 @@ pub enum RestoreFailure {
         /// The backup or the act.
         what: &'static str,
     },
+    /// The leaves of the backup do not lead to the root that the act names.
+    #[error("{} has other leaves than the act keeps", path.display())]
+    OtherLeaves {
+        /// The backup.
+        path: PathBuf,
+    },
     /// The present store has begun its log with this act. A second log would repeat its numbers.
     #[error("the node of this host has taken part in this history: {} has its log", path.display())]
     HasBegun {
@@ -91,6 +98,7 @@ impl ProcessError for RestoreFailure {
             RestoreFailure::Seed(error) => error.code(),
             RestoreFailure::File(error) => error.code(),
             RestoreFailure::OtherOrganism { .. }
+            | RestoreFailure::OtherLeaves { .. }
             | RestoreFailure::HasBegun { .. }
             | RestoreFailure::NotNamed { .. } => ExitCode::Refused,
         }
@@ -101,7 +109,12 @@ impl ProcessError for RestoreFailure {
             RestoreFailure::Start(error) => error.hint(),
             RestoreFailure::Seed(error) => error.hint(),
             RestoreFailure::File(error) => error.hint(),
-            RestoreFailure::OtherOrganism { .. } => None,
+            RestoreFailure::OtherOrganism { .. } => Some(
+                "use the backup and the act of the organism whose genesis the node's configuration names".into(),
+            ),
+            RestoreFailure::OtherLeaves { .. } => Some(
+                "copy the folder for which the act was drafted again, with its folder `recovery`".into(),
+            ),
             RestoreFailure::HasBegun { .. } => Some(
                 "start the node. If a majority is lost again, run `redlatch recover collect`, and draft another act".into(),
             ),
@@ -110,6 +123,49 @@ impl ProcessError for RestoreFailure {
             ),
         }
     }
+}
+
+/// Checks the inputs of [`restore`] without a change, and without deciding a leaf: the act is for
+/// this node, and the backup has exactly the leaves that the act keeps.
+///
+/// # Errors
+/// [`RestoreFailure`].
+pub fn check_inputs(
+    config: &NodeConfig,
+    backup: &Path,
+    act: &Signed<RootActV1>,
+) -> Result<(), RestoreFailure> {
+    let folder = TileFolder::new(backup);
+    let (genesis, _) = check_parties(config, &folder, act)?;
+    data_folder::check(&config.data, genesis.record().organism_id())?;
+    let recovery = act.record().recovery_optional.as_ref();
+    let kept = recovery.ok_or(SeedError::NotARecovery)?.kept;
+    let count = usize::try_from(kept.size).unwrap_or(usize::MAX);
+    let mut tree = TileWriter::default();
+    for leaf in leaves_of(&folder, act.record())?.take(count) {
+        tree.append(leaf_hash(&leaf?));
+    }
+    match tree.frontier().root() == kept.root {
+        true => Ok(()),
+        false => Err(RestoreFailure::OtherLeaves {
+            path: backup.to_owned(),
+        }),
+    }
+}
+
+/// Checks that node, backup and act belong together. Returns the genesis, and whether the act names
+/// this node.
+fn check_parties(
+    config: &NodeConfig,
+    folder: &TileFolder,
+    act: &Signed<RootActV1>,
+) -> Result<(Signed<GenesisV1>, bool), RestoreFailure> {
+    let (genesis, is_named) = check_act(config, act)?;
+    check_not_begun(&config.data, act.envelope())?;
+    if folder.genesis().map_err(SeedError::from)? != *genesis.envelope() {
+        return Err(RestoreFailure::OtherOrganism { what: "the backup" });
+    }
+    Ok((genesis, is_named))
 }
 
 /// Rebuilds a node's store from a backup and the signed act of the root. The old store is moved
@@ -123,12 +179,8 @@ pub fn restore(
     act: &Signed<RootActV1>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Restored, RestoreFailure> {
-    let (genesis, is_named) = check_act(config, act)?;
-    check_not_begun(&config.data, act.envelope())?;
     let folder = TileFolder::new(backup);
-    if folder.genesis().map_err(SeedError::from)? != *genesis.envelope() {
-        return Err(RestoreFailure::OtherOrganism { what: "the backup" });
-    }
+    let (genesis, is_named) = check_parties(config, &folder, act)?;
     let links = folder.rosters().map_err(SeedError::from)?;
     let leaves = leaves_of(&folder, act.record())?;
 

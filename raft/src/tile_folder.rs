@@ -91,10 +91,13 @@ impl ProcessError for TileFolderError {
 
     fn hint(&self) -> Option<String> {
         match self {
+            TileFolderError::File(FileError::Missing { .. }) => Some(
+                "copy the whole folder again, with the files behind its links (cp -RL), or use another backup".to_owned(),
+            ),
             TileFolderError::File(error) => error.hint(),
-            TileFolderError::Tile { .. } | TileFolderError::Damaged { .. } => {
-                Some("use another copy of the folder".to_owned())
-            }
+            TileFolderError::Tile { .. } | TileFolderError::Damaged { .. } => Some(
+                "use another copy of the folder. Its files are binary: copy them without converting line ends".to_owned(),
+            ),
             TileFolderError::Taken { .. } => Some(
                 "name another folder. If this one is a copy, remove its file `owner`".to_owned(),
             ),
@@ -176,7 +179,8 @@ impl TileFolder {
         let Some(bytes) = file::read_if_exists(&path)? else {
             return Ok(None);
         };
-        let text = String::from_utf8(bytes).map_err(|error| damaged(&path, &error))?;
+        let text = String::from_utf8(original_text(&bytes));
+        let text = text.map_err(|error| damaged(&path, &error))?;
         let note = Note::parse(&text).map_err(|error| damaged(&path, &error))?;
         Ok(Some(note))
     }
@@ -211,7 +215,11 @@ impl TileFolder {
     /// # Errors
     /// [`TileFolderError`] if the file is damaged.
     pub fn rosters(&self) -> Result<Vec<Receipt>, TileFolderError> {
-        let links: Vec<Bytes> = self.read_record(ROSTERS)?;
+        let links: Vec<Bytes> = self.read_record(ROSTERS).or_else(|error| {
+            // The file is mostly text, so git and similar tools convert its line ends.
+            let bytes = file::read_file(&self.path.join(ROSTERS))?;
+            Canonical::from_canonical(&original_text(&bytes)).map_err(|_| error)
+        })?;
         let links = links.iter().map(|link| Receipt::parse(&link.0));
         let links: Result<Vec<Receipt>, _> = links.collect();
         links.map_err(|error| damaged(&self.path.join(ROSTERS), &error))
@@ -409,6 +417,18 @@ impl TileFolder {
         file::replace_file(&path, bytes, Access::Public)?;
         Ok(())
     }
+}
+
+/// Undoes what editors and copy tools do to a text: a byte-order mark, CRLF, and another number of
+/// line ends after the last line. The signatures in the text are checked afterwards.
+pub fn original_text(bytes: &[u8]) -> Vec<u8> {
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    let mut text = Vec::with_capacity(bytes.len() + 1);
+    for line in bytes.trim_ascii_end().split(|byte| *byte == b'\n') {
+        text.extend_from_slice(line.strip_suffix(b"\r").unwrap_or(line));
+        text.push(b'\n');
+    }
+    text
 }
 
 /// The act of the root in this receipt, if it begins a history.

@@ -13,7 +13,9 @@ use clap::Args;
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_node::NodeConfig;
-use redlatch_node::restore::{Restored, restore};
+use redlatch_node::restore::{Restored, check_inputs, restore};
+use redlatch_node::salvage::StoppedNode;
+use redlatch_node::tile_folder::TileFolder;
 use redlatch_types::Signed;
 use redlatch_types::records::RootActV1;
 
@@ -21,6 +23,7 @@ use crate::answer::RestoredStores;
 use crate::client::RESERVED;
 use crate::output::{self, note};
 use crate::recover::development;
+use crate::snapshot::folder::{Lock, lock_saved, signed_head};
 use crate::snapshot::progress::Progress;
 use crate::{Common, Done, dev, root, screen};
 
@@ -51,6 +54,7 @@ pub(crate) async fn run(arguments: &Restore, common: &Common) -> Done {
 
 /// Restores the node of this host.
 fn restore_node(arguments: &Restore, act: &Path, common: &Common) -> Done {
+    let _lock = lock_saved(&arguments.backup, Lock::Read)?;
     let act = root::read_act(act)?;
     let Some(recovery) = &act.record().recovery_optional else {
         let text = "this act of the root begins no new history";
@@ -60,6 +64,9 @@ fn restore_node(arguments: &Restore, act: &Path, common: &Common) -> Done {
     let sources = Sources::of_process(common.config.as_deref(), RESERVED)?;
     let node: NodeConfig = config::load(&sources)?;
     node.check()?;
+    signed_head(&TileFolder::new(&arguments.backup))?;
+    check_old_store(&node.data, recovery.kept.size)?;
+    check_inputs(&node, &arguments.backup, &act)?;
     note(&format!(
         "act {} begins history {} after {} leaves. The journal in {} is moved aside. Every node host must do the same",
         act.record().number,
@@ -81,6 +88,28 @@ fn restore_node(arguments: &Restore, act: &Path, common: &Common) -> Done {
     Ok(0)
 }
 
+/// Refuses a node that runs. Warns if its store has more than the `kept` leaves of the act.
+fn check_old_store(data: &Path, kept: u64) -> Result<(), Failure> {
+    let old = match StoppedNode::open(data).map_err(Failure::from) {
+        Ok(old) => old,
+        Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
+        // The store is lost or damaged, so a restore is the way back.
+        Err(_) => return Ok(()),
+    };
+    // A restored store has no log yet, and its last leaves come from an act.
+    if let (Ok(true), Ok(size)) = (old.has_log(), old.size())
+        && size > kept
+    {
+        note(&format!(
+            "{data} has {} leaves more than the act keeps. If no node has begun the new history, you can keep them: \
+             run redlatch recover collect BACKUP --store {data}, and draft another act",
+            size - kept,
+            data = data.display()
+        ));
+    }
+    Ok(())
+}
+
 /// Restores every node of a development organism.
 async fn restore_organism(folder: &Path, arguments: &Restore, common: &Common) -> Done {
     if !folder.join("DEVELOPMENT").is_file() {
@@ -90,11 +119,14 @@ async fn restore_organism(folder: &Path, arguments: &Restore, common: &Common) -
         ));
     }
     let _lock = dev::lock(folder)?;
-    let nodes = dev::nodes(folder)?;
-    confirm(arguments)?;
-    let act = development::sign_act(folder, &arguments.backup, &nodes, common).await?;
+    let mut nodes: Vec<(String, NodeConfig)> = Vec::new();
+    for (name, file) in dev::nodes(folder)? {
+        nodes.push((name, config::load(&Sources::none().file(&file))?));
+    }
+    let confirm = || confirm(arguments);
+    let act = development::sign_act(folder, &arguments.backup, &nodes, common, confirm).await?;
     let mut restored = Vec::new();
-    for (name, file) in &nodes {
+    for (name, node) in &nodes {
         let mut seats = act.record().roster.nodes.iter();
         if !seats.any(|it| it.name.as_str() == name) {
             note(&format!(
@@ -102,8 +134,7 @@ async fn restore_organism(folder: &Path, arguments: &Restore, common: &Common) -
             ));
             continue;
         }
-        let node: NodeConfig = config::load(&Sources::none().file(file))?;
-        restored.push(restore_store(&node, &arguments.backup, &act)?);
+        restored.push(restore_store(node, &arguments.backup, &act)?);
     }
     print(&restored, common)?;
     note(&format!(

@@ -8,6 +8,7 @@
 
 pub(crate) mod folder;
 mod list;
+mod locate;
 pub(crate) mod progress;
 pub(crate) mod save;
 #[cfg(test)]
@@ -24,7 +25,7 @@ use save::Source;
 
 #[derive(Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Save the journal to a folder. Repeat it to add the new leaves.
+    /// Save the journal to a folder, and check the whole folder. Repeat it to add the new leaves.
     Save {
         /// The folder. It is created if it does not exist.
         folder: PathBuf,

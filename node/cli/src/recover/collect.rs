@@ -5,7 +5,8 @@
 //!   signed heads, receipts, boots, last RED, what people know ──────────▶ recovery/findings
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,22 +16,23 @@ use redlatch_journal::replay::Replay;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_node::salvage::StoppedNode;
 use redlatch_node::tile_folder::TileFolder;
+use redlatch_node::{StartFailure, data_folder};
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1};
-use redlatch_types::{Digest, Signed};
+use redlatch_types::{Digest, OrganismId, Signed};
 
 use super::draft::{earlier_acts, last_sentinel};
-use super::findings::FindingsV1;
+use super::findings::{FindingsV1, check_writable};
 use super::known::{Known, add_revocations, add_revoked_keys};
 use super::survivors::Answers;
 use super::tail::{Tail, contradiction};
 use crate::answer::Collected;
 use crate::client::Client;
 use crate::output::{self, note};
-use crate::snapshot::folder::{Lock, lock, replay, signed_head};
+use crate::snapshot::folder::{Lock, SignedHead, lock_saved, replay, replay_under, signed_head};
 use crate::{Common, Done};
 
 #[derive(Args)]
@@ -46,25 +48,29 @@ pub(crate) struct Collect {
 }
 
 pub(super) async fn run(arguments: &Collect, common: &Common) -> Done {
-    let _lock = lock(&arguments.folder, Lock::Write)?;
+    // Check every input first, because deciding the leaves again takes long.
+    let (_lock, head) = lock_backup(&arguments.folder)?;
+    arguments.known.check_files()?;
+    let organism = head.checkpoint.origin.organism;
+    let folders: BTreeSet<&PathBuf> = arguments.stores.iter().collect();
+    let stores = folders.into_iter().map(|it| open_store(it, organism));
+    let stores: Vec<StoppedNode> = stores.collect::<Result<_, _>>()?;
+    let mut client = None;
+    if stores.is_empty() {
+        let client = client.insert(Client::current(common, "operator").await?);
+        check_organism(&arguments.folder, &head, client)?;
+    }
     let backup = Backup::read(&arguments.folder)?;
     let mut answers = Answers::default();
     let mut rosters = Vec::new();
-    if arguments.stores.is_empty() {
-        let client = Client::current(common, "operator").await?;
-        if client.genesis.organism_id() != backup.origin.organism {
-            let folder = arguments.folder.display();
-            let text = format!("{folder} has the journal of another organism");
-            return Err(Failure::new(ExitCode::Usage, text)
-                .hint("use the configuration of an operator of that organism"));
-        }
+    if let Some(client) = &client {
         let (history, size) = (backup.history(), backup.head().size);
-        answers.ask_nodes(&client, history, size).await?;
-        answers.ask_parties(&client, Duration::ZERO).await;
+        answers.ask_nodes(client, history, size).await?;
+        answers.ask_parties(client, Duration::ZERO).await;
         rosters.push(client.rosters().roster().clone());
     }
-    for data in &arguments.stores {
-        answers.tails.push(backup.read_store(data).await?);
+    for node in stores {
+        answers.tails.push(backup.read_store(&node).await?);
     }
     let has_no_head = arguments.stores.is_empty() && answers.heads.is_empty();
     let collected = backup.collect(answers, &rosters, &arguments.known)?;
@@ -84,6 +90,53 @@ pub(super) async fn run(arguments: &Collect, common: &Common) -> Done {
     }
     note("next: redlatch recover draft BACKUP --reason TEXT --out DRAFT");
     Ok(0)
+}
+
+/// Locks a backup in which findings will be stored. Returns the lock and the signed head.
+///
+/// # Errors
+/// [`Failure`] if the path is not a backup, or if its folder is read-only.
+pub(super) fn lock_backup(path: &Path) -> Result<(File, SignedHead), Failure> {
+    let lock = lock_saved(path, Lock::Write)?;
+    let folder = TileFolder::new(path);
+    let head = signed_head(&folder)?;
+    check_writable(&folder)?;
+    FindingsV1::read(&folder)?;
+    Ok((lock, head))
+}
+
+/// Refuses a backup of another organism than the client's.
+pub(super) fn check_organism(
+    backup: &Path,
+    head: &SignedHead,
+    client: &Client,
+) -> Result<(), Failure> {
+    if client.genesis.organism_id() == head.checkpoint.origin.organism {
+        return Ok(());
+    }
+    let text = format!("{} has the journal of another organism", backup.display());
+    Err(Failure::new(ExitCode::Usage, text)
+        .hint("use a backup of this organism, or the configuration of an operator of that one"))
+}
+
+/// Opens the store of a stopped node of this organism.
+///
+/// # Errors
+/// [`Failure`] if the store cannot be read, or belongs to another organism.
+pub(super) fn open_store(data: &Path, organism: OrganismId) -> Result<StoppedNode, Failure> {
+    let node = StoppedNode::open(data)?;
+    if let Err(StartFailure::SecondGenesis { .. }) = data_folder::check(data, organism) {
+        let text = format!("{} has the journal of another organism", data.display());
+        return Err(Failure::new(ExitCode::Error, text)
+            .hint("name the data folder of a node of the backup's organism"));
+    }
+    if node.has_damaged_log() {
+        note(&format!(
+            "{}: its log is damaged, and is read up to the damage. Read the other disks too: they may have more",
+            data.display()
+        ));
+    }
+    Ok(node)
 }
 
 fn text(answer: &Collected) -> String {
@@ -127,8 +180,7 @@ impl Backup {
     pub(super) fn read(path: &Path) -> Result<Backup, Failure> {
         let folder = TileFolder::new(path);
         let head = signed_head(&folder)?;
-        let replay = replay(&folder, None)?;
-        head.check(replay.state())?;
+        let replay = replay_under(&folder, &head)?;
         Ok(Backup {
             folder,
             origin: head.checkpoint.origin,
@@ -165,8 +217,8 @@ impl Backup {
     ///
     /// # Errors
     /// [`Failure`] if the store cannot be read, or if it contradicts the backup.
-    pub(super) async fn read_store(&self, data: &Path) -> Result<Tail, Failure> {
-        let node = StoppedNode::open(data)?;
+    pub(super) async fn read_store(&self, node: &StoppedNode) -> Result<Tail, Failure> {
+        let data = node.data();
         let (backup, size) = (self.head(), node.size()?);
         let replay = match size < backup.size {
             true => replay(&self.folder, Some(size))?,
@@ -368,12 +420,8 @@ impl Backup {
     /// # Errors
     /// [`Failure`] if nothing was collected for this backup, or if the backup has changed since.
     pub(super) fn into_kept(self) -> Result<(State, FindingsV1), Failure> {
-        let again = |text: &str| {
-            let text = format!("{}: {text}", self.folder.path().display());
-            Failure::new(ExitCode::Usage, text).hint("run redlatch recover collect BACKUP")
-        };
-        let findings = FindingsV1::read(&self.folder)?;
-        let findings = findings.ok_or_else(|| again("nobody was asked what the backup lacks"))?;
+        let again = |text: &str| collect_again(&self.folder, text);
+        let findings = collected(&self.folder)?;
         let size = self.head().size;
         let leaves = self.folder.survivors(size)?;
         if findings.kept.size != size.saturating_add(leaves.len() as u64) {
@@ -387,6 +435,21 @@ impl Backup {
             false => Err(again("the findings belong to other leaves")),
         }
     }
+}
+
+/// The findings in a backup.
+///
+/// # Errors
+/// [`Failure`] if nothing was collected for it.
+pub(super) fn collected(folder: &TileFolder) -> Result<FindingsV1, Failure> {
+    let findings = FindingsV1::read(folder)?;
+    findings.ok_or_else(|| collect_again(folder, "nobody was asked what the backup lacks"))
+}
+
+fn collect_again(folder: &TileFolder, why: &str) -> Failure {
+    let path = folder.path().display();
+    Failure::new(ExitCode::Usage, format!("{path}: {why}"))
+        .hint(format!("run redlatch recover collect {path}"))
 }
 
 /// Size and root of a head, if one of the policies accepts its signatures.

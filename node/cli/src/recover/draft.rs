@@ -9,7 +9,8 @@ use clap::Args;
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
 use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file::Access;
+use redlatch_link::file::{Access, FileError};
+use redlatch_node::tile_folder::TileFolder;
 use redlatch_node::view;
 use redlatch_types::limits::VOTERS_MIN;
 use redlatch_types::records::{
@@ -19,7 +20,7 @@ use redlatch_types::{
     Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId,
 };
 
-use super::collect::Backup;
+use super::collect::{Backup, collected};
 use super::findings::FindingsV1;
 use crate::Done;
 use crate::answer::DraftedAct;
@@ -28,7 +29,7 @@ use crate::in_force::InForce;
 use crate::node::record;
 use crate::output::{self, Format, note};
 use crate::root::draft::{Changes, Draft, usage};
-use crate::snapshot::folder::{Lock, lock};
+use crate::snapshot::folder::{Lock, lock_saved};
 
 #[derive(Args)]
 pub(crate) struct DraftArguments {
@@ -67,12 +68,18 @@ fn replaced_node(text: &str) -> Result<ReplacedNode, String> {
 
 pub(super) fn run(arguments: &DraftArguments, format: Format) -> Done {
     let out = output::destination(&arguments.out)?;
-    let _lock = lock(&arguments.folder, Lock::Read)?;
-    let (state, findings) = Backup::read(&arguments.folder)?.into_kept()?;
+    // Check every input first, because deciding the leaves again takes long.
+    let _lock = lock_saved(&arguments.folder, Lock::Read)?;
+    collected(&TileFolder::new(&arguments.folder))?;
+    if out.file().is_some_and(std::path::Path::exists) {
+        let path = arguments.out.clone();
+        return Err(FileError::Exists { path }.into());
+    }
     let mut replaced = Vec::new();
     for node in &arguments.nodes {
         replaced.push((node.name.as_str(), record::read(&node.record)?));
     }
+    let (state, findings) = Backup::read(&arguments.folder)?.into_kept()?;
     let history = arguments.history;
     let draft = draft(&state, &findings, &arguments.changes, &replaced, history)?;
     check(state, &draft)?;

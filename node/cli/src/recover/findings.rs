@@ -213,6 +213,25 @@ impl FindingsV1 {
     }
 }
 
+/// Checks that findings can be stored in a backup. Creates their folder.
+///
+/// # Errors
+/// [`Failure`] if the backup is read-only.
+pub(super) fn check_writable(folder: &TileFolder) -> Result<(), Failure> {
+    let place = path(folder).with_file_name("");
+    let probe = std::fs::create_dir_all(&place).and_then(|()| tempfile::tempfile_in(&place));
+    probe.map(drop).map_err(|error| {
+        let backup = folder.path().display();
+        let text = format!(
+            "a recovery stores its findings in {}, and cannot write there: {error}",
+            place.display()
+        );
+        Failure::new(ExitCode::Error, text).hint(format!(
+            "use a copy that you can write: cp -RL {backup} COPY && chmod -R u+w COPY"
+        ))
+    })
+}
+
 fn path(folder: &TileFolder) -> PathBuf {
     folder.path().join(FILE)
 }

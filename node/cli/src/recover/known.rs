@@ -8,6 +8,7 @@ use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file;
+use redlatch_node::tile_folder::original_text;
 use redlatch_types::event::Event;
 use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::receipt::{Receipt, Verified, verify_for};
@@ -50,6 +51,20 @@ fn last_key(text: &str) -> Result<(SubjectId, PublicKey), String> {
 }
 
 impl Known {
+    /// Checks that the named files are acts and receipts.
+    ///
+    /// # Errors
+    /// [`Failure`] for the first file that is not.
+    pub(super) fn check_files(&self) -> Result<(), Failure> {
+        // A pipe can be read only once, so it is checked later.
+        let can_be_read_twice = |path: &&PathBuf| path.is_file() || !path.exists();
+        for path in self.acts.iter().filter(can_be_read_twice) {
+            root::read_act(path)?;
+        }
+        let mut receipts = self.receipts.iter().filter(can_be_read_twice);
+        receipts.try_for_each(|path| parse_receipt(path).map(drop))
+    }
+
     /// Verifies the receipts. Returns their events and what they prove.
     ///
     /// # Errors
@@ -208,12 +223,8 @@ fn unknown(what: &str, name: &dyn std::fmt::Display) -> Failure {
 }
 
 fn read_receipt(path: &Path, policies: &[Policy]) -> Result<(Event, Verified), Failure> {
-    let bad = |why: &dyn std::fmt::Display| {
-        let text = format!("{} proves nothing: {why}", path.display());
-        Failure::new(ExitCode::Usage, text)
-            .hint("leave it out, or name what you know with --revoked")
-    };
-    let receipt = Receipt::parse(&file::read_file(path)?).map_err(|why| bad(&why))?;
+    let bad = |why: &dyn std::fmt::Display| proves_nothing(path, why);
+    let receipt = parse_receipt(path)?;
     let event = Event::from_canonical(&receipt.leaf).map_err(|why| bad(&why))?;
     let mut last = None;
     for policy in policies {
@@ -223,4 +234,14 @@ fn read_receipt(path: &Path, policies: &[Policy]) -> Result<(Event, Verified), F
         }
     }
     Err(last.map_or_else(|| bad(&"no roster is known"), |why| bad(&why)))
+}
+
+fn parse_receipt(path: &Path) -> Result<Receipt, Failure> {
+    let text = original_text(&file::read_file(path)?);
+    Receipt::parse(&text).map_err(|why| proves_nothing(path, &why))
+}
+
+fn proves_nothing(path: &Path, why: &dyn std::fmt::Display) -> Failure {
+    let text = format!("{} proves nothing: {why}", path.display());
+    Failure::new(ExitCode::Usage, text).hint("leave it out, or name what you know with --revoked")
 }

@@ -16,24 +16,29 @@ use std::thread;
 
 use redlatch_journal::State;
 use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
-use redlatch_journal::tiles::{self, Tile};
+use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::FileError;
 use redlatch_link::waiting::waiting_for;
 use redlatch_node::tile_folder::{CHANGED_HINT, TileFolder};
-use redlatch_types::Canonical;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;
+use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::Note;
 use redlatch_types::policy::{Group, Policy, RequiredSigners};
 use redlatch_types::records::{GenesisV1, RosterV1};
 use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{Canonical, Digest};
 
+use super::locate::no_journal;
 use super::progress::Progress;
 use crate::output;
 
 /// How many bundles each thread checks ahead.
 const BUNDLES_AHEAD: usize = 2;
+
+/// What to do if the files are unchanged, and a leaf does not follow from the leaves before it.
+const UNREPLAYABLE_HINT: &str = "the files are what the nodes have signed, and this redlatch cannot decide them again: use the newest version. If it fails too, report it, and keep the earlier backups";
 
 /// A head that nodes and witnesses have signed.
 #[derive(Clone, Debug)]
@@ -143,6 +148,20 @@ pub(crate) fn lock(path: &Path, lock: Lock) -> Result<File, Failure> {
     Ok(folder)
 }
 
+/// Locks a folder that must have a saved journal.
+///
+/// # Errors
+/// [`Failure`] that says which path is needed instead.
+pub(crate) fn lock_saved(path: &Path, access: Lock) -> Result<File, Failure> {
+    // Other errors, such as a missing permission, come with the lock.
+    if path.try_exists().is_ok() && !path.is_dir() {
+        return Err(no_journal(path));
+    }
+    let locked = lock(path, access)?;
+    stored_head(&TileFolder::new(path))?;
+    Ok(locked)
+}
+
 /// The signed head of a saved journal.
 ///
 /// # Errors
@@ -155,8 +174,10 @@ pub(crate) fn signed_head(folder: &TileFolder) -> Result<SignedHead, Failure> {
     let rosters = RosterChain::of_genesis(genesis.record());
     let mut rosters =
         rosters.map_err(|error| damaged(format!("the genesis has no valid roster: {error}")))?;
-    for link in folder.rosters()? {
-        let added = rosters.add_link(&link);
+    // An interrupted save may have stored the rosters of later leaves.
+    let size = checkpoint(&head)?.size;
+    for link in folder.rosters()?.iter().filter(|it| it.proof.index < size) {
+        let added = rosters.add_link(link);
         added.map_err(|error| damaged(error.to_string()))?;
     }
     SignedHead::of(&head, &rosters)
@@ -174,6 +195,46 @@ pub(crate) fn replay(folder: &TileFolder, to: Option<u64>) -> Result<Replay, Fai
         let text = format!("{} has only {size} leaves", folder.path().display());
         return Err(Failure::new(ExitCode::Usage, text));
     }
+    replay_first(folder, size, to)
+}
+
+/// Decides all leaves that a head covers again, and compares them with it. The folder need not have this head yet.
+///
+/// # Errors
+/// As [`replay`], and if the head covers other leaves.
+pub(crate) fn replay_under(folder: &TileFolder, head: &SignedHead) -> Result<Replay, Failure> {
+    let Checkpoint { size, root, .. } = head.checkpoint;
+    let missing = folder.first_missing(size);
+    if let Some(bundle) = missing.filter(|it| it.content == Content::Leaves) {
+        // Fail before the long work.
+        folder.leaves(bundle)?;
+    }
+    let replay = replay_first(folder, size, size).map_err(|failure| {
+        match root_after(folder, size, size) == Ok(root) {
+            true => failure.hint(UNREPLAYABLE_HINT),
+            false => failure,
+        }
+    })?;
+    head.check(replay.state())?;
+    Ok(replay)
+}
+
+/// The root over the first `count` leaves of a saved journal of `size` leaves.
+///
+/// # Errors
+/// [`Failure`] if a bundle cannot be read.
+pub(super) fn root_after(folder: &TileFolder, size: u64, count: u64) -> Result<Digest, Failure> {
+    let mut tree = TileWriter::default();
+    for bundle in tiles::bundles(0, size).take_while(|it| it.first() < count) {
+        for (_, leaf) in (bundle.first()..count).zip(folder.leaves(bundle)?) {
+            tree.append(leaf_hash(&leaf));
+        }
+    }
+    Ok(tree.frontier().root())
+}
+
+/// Decides the first `to` leaves of a saved journal of `size` leaves again.
+fn replay_first(folder: &TileFolder, size: u64, to: u64) -> Result<Replay, Failure> {
     let bundles = || tiles::bundles(0, size).take_while(move |bundle| bundle.first() < to);
     let threads = thread::available_parallelism().map_or(1, usize::from);
     let mut progress = Progress::new("checked", 0, to);
@@ -228,10 +289,8 @@ pub(crate) fn damaged(text: impl Into<String>) -> Failure {
 
 /// The head of a saved journal, without a check of its signatures.
 fn stored_head(folder: &TileFolder) -> Result<Note, Failure> {
-    folder.checkpoint()?.ok_or_else(|| {
-        let text = format!("{} has no saved journal", folder.path().display());
-        Failure::new(ExitCode::Usage, text).hint("save one: redlatch snapshot save FOLDER")
-    })
+    let head = folder.checkpoint()?;
+    head.ok_or_else(|| no_journal(folder.path()))
 }
 
 /// Number of leaves of a saved journal.

@@ -1,12 +1,14 @@
 //! `redlatch snapshot save` and `redlatch journal export`: add the new leaves of the journal to a folder.
 //!
 //! ```text
-//!   signed head ─▶ new leaves and hashes ─▶ do they lead to its root? ─▶ rosters ─▶ checkpoint ─▶ old partial tiles
-//!                                                                                                     are removed
+//!   earlier files whole? ─▶ new leaves and hashes ─▶ do they lead to the signed root? ─▶ all leaves decided again
+//!                        ─▶ rosters ─▶ checkpoint ─▶ old partial tiles are removed
 //! ```
 //!
-//! The checkpoint is replaced after everything that it covers. So an interrupted run leaves the earlier backup complete.
-//! The next run uses the full bundles that the interrupted one has written.
+//! The checkpoint is replaced after everything that it covers was read back and checked. So a run that fails or is
+//! interrupted leaves the earlier backup complete. The next run uses the full bundles that this one has written.
+//!
+//! An export checks the files and decides no leaf. So an auditor also gets a journal with a bad leaf.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,11 +25,13 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::receipt::Receipt;
+use redlatch_types::records::GenesisV1;
 use redlatch_types::roster_chain::RosterChain;
-use redlatch_types::{Canonical, RosterEpoch};
+use redlatch_types::{Canonical, OrganismId, RosterEpoch};
 
 use super::folder::{self, Lock, SignedHead};
 use super::progress::Progress;
+use super::verify::{check_hashes, check_leaves};
 use super::writer::LeafWriter;
 use crate::answer::SavedJournal;
 use crate::client::{Client, refused};
@@ -40,6 +44,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 const ROSTER_RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Printed after an interruption.
 const REPEAT: &str = "run the same command again: it continues where this one stopped";
+/// What to do with a folder that a save cannot continue.
+const NEW_FOLDER: &str = "save to a new folder, and keep this one for an investigation";
 
 /// Where the saved journal ends.
 #[derive(Clone, Copy, Debug)]
@@ -62,12 +68,24 @@ pub(crate) async fn run(path: &Path, source: Source<'_>, common: &Common) -> Don
     };
     file::create_private_folder(path)?;
     let _lock = folder::lock(path, Lock::Write)?;
+    let saved = check_saved(&folder, client.genesis.organism_id())?;
     let head = match source {
         Source::Checkpoint => checkpoint(&client).await.map_err(without_majority)?,
         Source::LastHead | Source::Node(_) => last_head(&client, &nodes).await?,
     };
-    let before = add(&mut client, &nodes, &folder, &head).await?;
-    let head = folder::signed_head(&folder)?;
+    let before = saved.map_or(0, |it| it.size);
+    let new = folder::checkpoint(&head)?;
+    if is_covered(&folder, saved, &new)? {
+        let head = folder::signed_head(&folder).map_err(unusable)?;
+        check(&folder, &head, source)?;
+    } else {
+        let writer = LeafWriter::open(&folder, before)?;
+        let writer = add_leaves(&client, &nodes, writer, &new).await?;
+        let rosters = rosters(&mut client, &folder, new.size, writer.last_roster()).await?;
+        finish(&folder, before, &head, &rosters, source)?;
+    }
+    let head = folder::signed_head(&folder).map_err(unusable)?;
+    folder.check_act().map_err(unusable)?;
     let size = head.checkpoint.size;
     let answer = SavedJournal {
         folder: path.display().to_string(),
@@ -91,37 +109,85 @@ pub(crate) async fn run(path: &Path, source: Source<'_>, common: &Common) -> Don
     Ok(0)
 }
 
-/// Adds everything that the head covers to the folder. Returns the number of leaves that it had before.
-async fn add(
-    client: &mut Client,
-    nodes: &Nodes,
+/// Reads all files of the earlier backup. Returns its head, or `None` if the folder has no backup yet.
+pub(super) fn check_saved(
     folder: &TileFolder,
-    head: &Note,
-) -> Result<u64, Failure> {
-    let new = folder::checkpoint(head)?;
-    let saved = folder.checkpoint()?;
-    let saved = saved.map(|it| folder::checkpoint(&it)).transpose()?;
-    let before = saved.map_or(0, |it| it.size);
-    if let Some(saved) = saved {
-        let is_same = saved.origin.organism == new.origin.organism;
-        if !is_same || saved.origin.history > new.origin.history {
-            return Err(other_journal(folder, &new));
-        }
-        if let Some(tile) = folder.first_missing(before) {
-            let path = folder.path().display();
-            return Err(folder::damaged(format!("{tile} is missing in {path}")));
-        }
-        if saved.origin == new.origin && saved.size >= new.size {
-            return Ok(before);
-        }
+    organism: OrganismId,
+) -> Result<Option<Checkpoint>, Failure> {
+    let path = folder.path().display();
+    // A folder that has lost its checkpoint still has its genesis.
+    let genesis = folder.genesis().ok();
+    let genesis = genesis.and_then(|it| it.open::<GenesisV1>().ok());
+    let genesis = genesis.map(|it| it.record().organism_id());
+    if genesis.is_some_and(|it| it != organism) {
+        let text = format!("{path} has the journal of another organism");
+        return Err(Failure::new(ExitCode::Error, text).hint("save to another folder"));
     }
-    let writer = add_leaves(client, nodes, LeafWriter::open(folder, before)?, &new).await?;
-    let rosters = rosters(client, folder, new.size, writer.last_roster()).await?;
-    SignedHead::of(head, &rosters)?;
+    let Some(saved) = folder.checkpoint().map_err(unusable)? else {
+        return Ok(None);
+    };
+    let saved = folder::checkpoint(&saved).map_err(unusable)?;
+    if let Some(tile) = folder.first_missing(saved.size) {
+        let missing = folder::damaged(format!("{tile} is missing in {path}"));
+        return Err(unusable(missing));
+    }
+    if genesis.is_none() {
+        let text = format!("the genesis in {path} is missing or damaged");
+        return Err(unusable(folder::damaged(text)));
+    }
+    check_hashes(folder, &saved).map_err(unusable)?;
+    Ok(Some(saved))
+}
+
+/// Whether the earlier backup already has all leaves of the new head. A node that lags has an earlier head.
+pub(super) fn is_covered(
+    folder: &TileFolder,
+    saved: Option<Checkpoint>,
+    new: &Checkpoint,
+) -> Result<bool, Failure> {
+    let Some(saved) = saved else {
+        return Ok(false);
+    };
+    if saved.origin.organism != new.origin.organism || saved.origin.history > new.origin.history {
+        return Err(other_journal(folder, new));
+    }
+    if saved.size < new.size {
+        return Ok(false);
+    }
+    let root = folder::root_after(folder, saved.size, new.size)?;
+    match saved.origin == new.origin && root == new.root {
+        true => Ok(true),
+        false => Err(other_journal(folder, new)),
+    }
+}
+
+/// Checks the leaves under the new head. Only then replaces the head over the first `before` leaves.
+pub(super) fn finish(
+    folder: &TileFolder,
+    before: u64,
+    head: &Note,
+    rosters: &RosterChain,
+    source: Source<'_>,
+) -> Result<(), Failure> {
+    let signed = SignedHead::of(head, rosters)?;
+    check_hashes(folder, &signed.checkpoint).map_err(unusable)?;
+    check(folder, &signed, source)?;
     folder.store_rosters(rosters.links())?;
     folder.store_checkpoint(head)?;
-    folder.remove_outdated(before, new.size)?;
-    Ok(before)
+    Ok(folder.remove_outdated(before, signed.checkpoint.size)?)
+}
+
+/// Decides the leaves of a backup again, as a restore will.
+fn check(folder: &TileFolder, head: &SignedHead, source: Source<'_>) -> Result<(), Failure> {
+    match source {
+        Source::LastHead => Ok(()),
+        Source::Checkpoint | Source::Node(_) => check_leaves(folder, head).map(drop),
+    }
+}
+
+/// The failure for a folder whose files are not what was saved.
+fn unusable(failure: impl Into<Failure>) -> Failure {
+    failure.into().hint(NEW_FOLDER)
 }
 
 /// Adds the leaves up to a head, and checks that they lead to its root.
@@ -185,7 +251,7 @@ async fn rosters(
     last: RosterEpoch,
 ) -> Result<RosterChain, Failure> {
     let invalid = |error: &dyn std::fmt::Display| Failure::new(ExitCode::Error, error.to_string());
-    let saved = folder.rosters()?;
+    let saved = folder.rosters().map_err(unusable)?;
     let until = Monotonic::now().plus(client.deadline());
     loop {
         let mut rosters =
@@ -274,6 +340,5 @@ async fn head_over(client: &Client, nodes: &Nodes, position: u64) -> Result<Note
 fn other_journal(folder: &TileFolder, head: &Checkpoint) -> Failure {
     let (path, origin) = (folder.path().display(), head.origin);
     let text = format!("{path} has other leaves than the journal {origin} of the nodes");
-    Failure::new(ExitCode::Error, text)
-        .hint("save to a new folder, and keep this one for an investigation")
+    Failure::new(ExitCode::Error, text).hint(NEW_FOLDER)
 }

@@ -1,19 +1,23 @@
 //! Tests of saved journals without nodes: the journal is decided here, and its parties sign the heads.
 
 use std::fs::{self, File};
+use std::path::Path;
 
 use clap::Parser;
 use redlatch_journal::tiles::{self, Tile};
+use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_node::tile_folder::TileFolder;
-use redlatch_types::Canonical;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;
+use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::receipt::{Receipt, TlogProof};
 use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{Canonical, Digest, OrganismId};
 use tempfile::TempDir;
 
 use super::folder::{self, Lock};
+use super::save::{self, Source};
 use super::writer::LeafWriter;
 use super::{SnapshotCommand, list, verify};
 use crate::test_world::{MAIN, NO_COMMIT, VERIFIERS, World, key, recovery_act};
@@ -36,13 +40,16 @@ fn world() -> World {
     world
 }
 
-/// The head of this journal, signed by all nodes and by some of the verifiers.
-fn head(world: &World, witnesses: usize) -> Note {
+fn rosters(world: &World) -> RosterChain {
     let Some(Event::Bootstrapped(genesis, _)) = world.events.first() else {
         panic!("a journal must begin with its genesis")
     };
-    let rosters = RosterChain::of_genesis(genesis).expect("a valid roster");
-    let (origin, kept) = (*rosters.origin(), world.state.kept());
+    RosterChain::of_genesis(genesis).expect("a valid roster")
+}
+
+/// The head of this journal, signed by all nodes and by some of the verifiers.
+fn head(world: &World, witnesses: usize) -> Note {
+    let (origin, kept) = (*rosters(world).origin(), world.state.kept());
     let checkpoint = Checkpoint {
         origin,
         size: kept.size,
@@ -64,8 +71,12 @@ fn head(world: &World, witnesses: usize) -> Note {
 
 /// Saves the new leaves of a journal, as `snapshot save` does.
 pub(crate) fn save(folder: &TileFolder, world: &World) {
-    let saved = folder.checkpoint().expect("readable");
-    let before = saved.map_or(0, |it| folder::checkpoint(&it).expect("a head").size);
+    try_save(folder, world, Source::Checkpoint).expect("saved");
+}
+
+fn try_save(folder: &TileFolder, world: &World, source: Source<'_>) -> Result<(), Failure> {
+    let saved = save::check_saved(folder, world.scope().organism_id)?;
+    let before = saved.map_or(0, |it| it.size);
     let mut writer = LeafWriter::open(folder, before).expect("complete");
     writer.resume(world.state.kept().size).expect("written");
     let known = usize::try_from(writer.size()).expect("small");
@@ -75,9 +86,7 @@ pub(crate) fn save(folder: &TileFolder, world: &World) {
     assert_eq!(writer.root(), world.state.kept().root);
     writer.finish().expect("written");
     let head = head(world, VERIFIERS.len());
-    folder.store_checkpoint(&head).expect("written");
-    let removed = folder.remove_outdated(before, writer.size());
-    removed.expect("removed");
+    save::finish(folder, before, &head, &rosters(world), source)
 }
 
 /// A new folder with this journal.
@@ -145,6 +154,12 @@ fn keeps_the_act_that_began_the_history_for_nodes_that_join_later() {
     folder.store_rosters(&[link]).expect("written");
     let stored = root::read_act(&path).expect("a signed act");
     assert_eq!(stored.envelope(), act.envelope());
+    // A save that ends here has not replaced the checkpoint yet.
+    verify::verify(&folder).expect("the earlier backup must stay complete");
+
+    let links = folder.rosters().expect("readable");
+    convert_line_ends(&place.path().join("rosters"), b"");
+    assert_eq!(folder.rosters().expect("readable"), links);
 }
 
 #[test]
@@ -217,6 +232,135 @@ fn continues_an_interrupted_save() {
     save(&folder, &world);
     let (head, _) = verify::verify(&folder).expect("good");
     assert_eq!(head.checkpoint.size, size);
+}
+
+#[test]
+fn a_save_refuses_a_folder_with_a_damaged_file() {
+    let world = world();
+    let (place, folder) = saved(&world);
+    let tiles = tiles::bundles(0, 300).chain(tiles::hash_tiles(0, 300));
+    for name in tiles.map(|it| it.to_string()).chain(["genesis".into()]) {
+        let path = place.path().join(&name);
+        let whole = fs::read(&path).expect("readable");
+        let refused = |damage: &str| {
+            let saved = try_save(&folder, &world, Source::LastHead);
+            let hint = saved.expect_err(&format!("{name} is {damage}")).hint;
+            assert!(hint.is_some_and(|it| it.contains("save to a new folder")));
+        };
+        let mut changed = whole.clone();
+        changed[whole.len() - 2] ^= 1;
+        fs::write(&path, changed).expect("written");
+        refused("changed");
+        fs::write(&path, &whole[..whole.len() / 2]).expect("written");
+        refused("cut");
+        fs::remove_file(&path).expect("removed");
+        refused("deleted");
+        fs::write(&path, whole).expect("written");
+    }
+    save(&folder, &world);
+    fs::remove_file(place.path().join("checkpoint")).expect("removed");
+    let other = save::check_saved(&folder, OrganismId(Digest::ZERO));
+    assert!(other.is_err_and(|it| it.text.contains("another organism")));
+}
+
+#[test]
+fn a_save_replaces_a_damaged_bundle_of_an_interrupted_one() {
+    let mut world = world();
+    let (_place, folder) = saved(&world);
+    grow(&mut world, 600);
+    let mut leaves = world.leaves[256..512].to_vec();
+    leaves[0] = vec![0xff];
+    let bundle = tiles::bundles(256, 512).next().expect("a bundle");
+    folder.store_leaves(bundle, &leaves).expect("written");
+    save(&folder, &world);
+    verify::verify(&folder).expect("good");
+}
+
+#[test]
+fn a_longer_backup_covers_only_heads_of_its_own_journal() {
+    let mut world = world();
+    let earlier = folder::checkpoint(&head(&world, 4)).expect("a head");
+    grow(&mut world, LEAVES + 9);
+    let (_place, folder) = saved(&world);
+    let saved = save::check_saved(&folder, earlier.origin.organism).expect("whole");
+    assert_eq!(save::is_covered(&folder, saved, &earlier), Ok(true));
+    let (mut fork, mut later_history) = (earlier, earlier);
+    fork.root = Digest::ZERO;
+    later_history.origin.history += 1;
+    for head in [fork, later_history] {
+        let refused = save::is_covered(&folder, saved, &head).expect_err("other leaves");
+        assert!(refused.text.contains("has other leaves"), "{refused}");
+    }
+}
+
+#[test]
+fn a_journal_that_does_not_replay_leaves_the_earlier_backup_whole() {
+    let mut world = world();
+    let (_place, folder) = saved(&world);
+    // The nodes sign a leaf that no command leads to.
+    let committed = world.events.iter().find(|it| it.word() == "committed");
+    let leaf = committed.expect("a landing").to_canonical();
+    let tree = &mut world.state.log.frontier;
+    tree.append(leaf_hash(&leaf), &mut Vec::new());
+    world.leaves.push(leaf);
+    for source in [Source::Checkpoint, Source::Node("n1")] {
+        let refused = try_save(&folder, &world, source).expect_err("a bad leaf");
+        assert!(refused.text.starts_with("leaf 300 "), "{refused}");
+        let hint = refused.hint.expect("a hint");
+        assert!(hint.contains("what the nodes have signed"), "{hint}");
+        let (head, _) = verify::verify(&folder).expect("the earlier backup");
+        assert_eq!(head.checkpoint.size, 300);
+    }
+    try_save(&folder, &world, Source::LastHead).expect("an auditor must get the journal");
+    assert!(fault(&folder).starts_with("leaf 300 "));
+}
+
+/// Gives a file the line ends of Windows, and `mark` as its first bytes.
+fn convert_line_ends(path: &Path, mark: &[u8]) {
+    let bytes = fs::read(path).expect("readable");
+    let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').collect();
+    fs::write(path, [mark, &lines.join(&b"\r\n"[..])].concat()).expect("written");
+}
+
+#[test]
+fn a_copy_with_converted_text_and_stray_files_verifies() {
+    let (place, folder) = saved(&World::new());
+    convert_line_ends(&place.path().join("checkpoint"), "\u{feff}".as_bytes());
+    for stray in [".DS_Store", "._checkpoint", "tile/entries/Thumbs.db"] {
+        fs::write(place.path().join(stray), "stray").expect("written");
+    }
+    verify::verify(&folder).expect("good");
+}
+
+#[test]
+fn says_which_path_is_needed_instead() {
+    let place = tempfile::tempdir().expect("a folder");
+    let path = |name: &str| place.path().join(name);
+    let world = World::new();
+    for name in ["all/var/monday", "all/var/tuesday", "part"] {
+        save(&TileFolder::new(&path(name)), &world);
+    }
+    fs::remove_file(path("part/checkpoint")).expect("removed");
+    for archive in ["backup.tar.gz", "backup.zip"] {
+        fs::write(path(archive), "packed").expect("written");
+    }
+    for (link, target) in [("latest", "all/var/monday"), ("away", "unmounted")] {
+        std::os::unix::fs::symlink(target, path(link)).expect("linked");
+    }
+    folder::lock_saved(&path("latest"), Lock::Read).expect("a link leads to the backup");
+    for (name, needed) in [
+        ("all", "all/var/tuesday. To compare them"),
+        ("all/var/monday/tile", "name the whole backup"),
+        ("all/var/monday/checkpoint", "name the whole backup"),
+        ("part", "`checkpoint` is missing"),
+        ("backup.tar.gz", "tar -xf"),
+        ("backup.zip", "unzip"),
+        ("away", "a link to unmounted"),
+    ] {
+        let refused = folder::lock_saved(&path(name), Lock::Read).expect_err(name);
+        assert_eq!(refused.code, ExitCode::Usage, "{refused}");
+        assert!(refused.to_string().contains(needed), "{refused}");
+    }
 }
 
 #[test]

@@ -10,10 +10,12 @@
 use std::path::Path;
 
 use redlatch_journal::State;
-use redlatch_journal::tiles::{self, Tile, TileWriter};
+use redlatch_journal::replay::LeafFault;
+use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_node::tile_folder::TileFolder;
 use redlatch_types::Digest;
+use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::merkle::leaf_hash;
 
 use super::folder::{self, Lock, SignedHead, damaged};
@@ -23,7 +25,7 @@ use crate::{Done, output};
 
 /// Checks a saved journal and prints the digest of its state.
 pub(crate) fn run(path: &Path, format: Format) -> Done {
-    let _lock = folder::lock(path, Lock::Read)?;
+    let _lock = folder::lock_saved(path, Lock::Read)?;
     let (head, state) = verify(&TileFolder::new(path))?;
     let answer = VerifiedJournal {
         origin: head.checkpoint.origin.to_string(),
@@ -48,7 +50,7 @@ pub(crate) fn run(path: &Path, format: Format) -> Done {
 
 /// Prints the digest of the state after the first `to` leaves, or after all.
 pub(crate) fn replay(path: &Path, to: Option<u64>, format: Format) -> Done {
-    let _lock = folder::lock(path, Lock::Read)?;
+    let _lock = folder::lock_saved(path, Lock::Read)?;
     let state = decide_again(&TileFolder::new(path), to)?;
     let answer = ReplayedJournal {
         leaves: state.log.frontier.size().into(),
@@ -70,11 +72,29 @@ pub(crate) fn replay(path: &Path, to: Option<u64>, format: Format) -> Done {
 pub(super) fn verify(folder: &TileFolder) -> Result<(SignedHead, State), Failure> {
     let head = folder::signed_head(folder)?;
     folder.check_act()?;
-    let state = decide_again(folder, None)?;
-    head.check(&state)?;
-    check_roster(&head, &state)?;
-    check_hashes(folder, head.checkpoint.size)?;
+    let missing = folder.first_missing(head.checkpoint.size);
+    if let Some(tile) = missing.filter(|it| matches!(it.content, Content::Hashes(_))) {
+        // Fail before the long work.
+        folder.hashes(tile)?;
+    }
+    let state = check_leaves(folder, &head)?;
+    check_hashes(folder, &head.checkpoint)?;
     Ok((head, state))
+}
+
+/// Decides all leaves that a head covers again. Returns the state that they lead to.
+///
+/// # Errors
+/// [`Failure`] that names the first bad leaf.
+pub(super) fn check_leaves(folder: &TileFolder, head: &SignedHead) -> Result<State, Failure> {
+    let state = folder::replay_under(folder, head)?.finish();
+    let state = state.map_err(|fault| cut_off(&fault))?;
+    check_roster(head, &state)?;
+    Ok(state)
+}
+
+fn cut_off(fault: &LeafFault) -> Failure {
+    damaged(format!("the journal is cut off: {fault}"))
 }
 
 fn decide_again(folder: &TileFolder, to: Option<u64>) -> Result<State, Failure> {
@@ -85,7 +105,7 @@ fn decide_again(folder: &TileFolder, to: Option<u64>) -> Result<State, Failure> 
             let text = format!("the state after {to} leaves has no digest: {fault}");
             Failure::new(ExitCode::Usage, text).hint("choose a larger size")
         }
-        None => damaged(format!("the journal is cut off: {fault}")),
+        None => cut_off(&fault),
     })
 }
 
@@ -101,8 +121,11 @@ fn check_roster(head: &SignedHead, state: &State) -> Result<(), Failure> {
     )))
 }
 
-/// Checks that every tile of hashes belongs to the leaves.
-fn check_hashes(folder: &TileFolder, size: u64) -> Result<(), Failure> {
+/// Checks that every tile of hashes belongs to the leaves, and that the leaves lead to the root of the head.
+///
+/// # Errors
+/// [`Failure`] that names the first file that differs.
+pub(super) fn check_hashes(folder: &TileFolder, head: &Checkpoint) -> Result<(), Failure> {
     let check = |tile: Tile, hashes: &[Digest]| -> Result<(), Failure> {
         if folder.hashes(tile)? == hashes {
             return Ok(());
@@ -110,7 +133,7 @@ fn check_hashes(folder: &TileFolder, size: u64) -> Result<(), Failure> {
         Err(damaged(format!("{tile} has hashes of other leaves")))
     };
     let mut writer = TileWriter::default();
-    for bundle in tiles::bundles(0, size) {
+    for bundle in tiles::bundles(0, head.size) {
         for leaf in folder.leaves(bundle)? {
             for (tile, hashes) in writer.append(leaf_hash(&leaf)) {
                 check(tile, &hashes)?;
@@ -119,5 +142,9 @@ fn check_hashes(folder: &TileFolder, size: u64) -> Result<(), Failure> {
     }
     writer
         .partial()
-        .try_for_each(|(tile, hashes)| check(tile, hashes))
+        .try_for_each(|(tile, hashes)| check(tile, hashes))?;
+    match writer.frontier().root() == head.root {
+        true => Ok(()),
+        false => Err(damaged("the signed head covers other leaves")),
+    }
 }

@@ -70,7 +70,9 @@ impl<'a> LeafWriter<'a> {
     pub(super) fn resume(&mut self, size: u64) -> Result<bool, Failure> {
         let first = self.size();
         for bundle in tiles::bundles(first, size).take_while(|it| it.width == TILE_WIDTH) {
-            let Ok(leaves) = self.folder.leaves(bundle) else {
+            // The full bundle will replace the partial one, so it must begin with the same leaves.
+            let leaves = self.folder.leaves(bundle).ok();
+            let Some(leaves) = leaves.filter(|it| it.starts_with(&self.bundle)) else {
                 break;
             };
             let known = self.bundle.len();
