@@ -7,6 +7,11 @@
 //!                          ▼ restart; the authors resume committed landings
 //!   acknowledged  ⊆  leaves of n1 = n2 = n3 ─▶ replay ─▶ one state = the digest of each node
 //! ```
+//!
+//! The module `outages` takes single processes away instead.
+
+#[path = "chaos/outages.rs"]
+mod outages;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -12,7 +12,7 @@ use redlatch_link::transport::{self, Failed, Link, NotTrusted};
 use redlatch_link::{Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::party_client::PartyClient;
-use redlatch_types::records::RosterVerifier;
+use redlatch_types::records::{ActorKind, RosterVerifier};
 use tonic::Code;
 
 use crate::answer::Status;
@@ -44,9 +44,18 @@ pub(super) async fn ask(client: &Client, within: Duration) -> Vec<(Role, String)
     // The configuration may have no address for a party.
     let questions = links.chain(verifiers).flatten().map(|link| async move {
         let (party, response) = (link.peer(), response(&link, within).await);
-        is_down(caller, party.role, response).then(|| (party.role, party.name.to_string()))
+        // Persons have the role of agents, but must reach the sentinel to raise a RED.
+        let is_silent_sentinel = (party.role, response) == (Role::Sentinel, Response::Silence);
+        let is_down = is_down(caller, party.role, response)
+            || (is_silent_sentinel && is_person(client, within).await);
+        is_down.then(|| (party.role, party.name.clone()))
     });
     join_all(questions).await.into_iter().flatten().collect()
+}
+
+async fn is_person(client: &Client, within: Duration) -> bool {
+    let signer = world::timeout(within, client.signer_by_genesis()).await;
+    matches!(signer, Ok(Ok(it)) if it.subject.actor_kind == ActorKind::Human)
 }
 
 async fn response(link: &Link, within: Duration) -> Response {

@@ -8,13 +8,14 @@ use redlatch_link::Role;
 use redlatch_link::transport::{Credentials, Limits, Listener, Routes, caller, serve};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_server::{HoldLine, HoldLineServer};
-use redlatch_types::records::{PermitBeatV1, RedScope, SentinelLine};
-use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch, Scope};
+use redlatch_types::limits::MINUTE_MS;
+use redlatch_types::records::{ActionClass, PermitBeatV1, RedScope, ScopeState, SentinelLine};
+use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OutboxEpoch, Scope};
 use tonic::{Request, Response, Status};
 
 use crate::bench::Bench;
 use crate::cluster::{NodeBehaviour, genesis};
-use crate::world::{ACTUATOR, key};
+use crate::world::{ACTUATOR, Outbox, key};
 
 const MAIN: &str = "refs/heads/main";
 
@@ -26,6 +27,8 @@ pub struct ActuatorState {
     held: (usize, Vec<RedScope>),
     /// How many questions it has answered.
     asked: usize,
+    /// The number of the first question that it does not answer.
+    down_from: Option<usize>,
 }
 
 #[derive(Clone, Default)]
@@ -52,6 +55,12 @@ impl FakeActuator {
         let mut state = self.lock();
         state.held = (state.asked + after, scopes.to_vec());
     }
+
+    /// Begins an outage after its next `after` answers. `None` ends the outage.
+    fn fails(&self, after: Option<usize>) {
+        let mut state = self.lock();
+        state.down_from = after.map(|it| state.asked + it);
+    }
 }
 
 #[tonic::async_trait]
@@ -62,6 +71,9 @@ impl HoldLine for FakeActuator {
     ) -> Result<Response<v1::PermitResponse>, Status> {
         caller(&request)?;
         let mut state = self.lock();
+        if state.down_from.is_some_and(|it| it <= state.asked) {
+            return Err(Status::unavailable("the actuator is down"));
+        }
         let (from, held) = state.held.clone();
         let held = if state.asked < from { Vec::new() } else { held };
         state.asked += 1;
@@ -156,4 +168,89 @@ async fn limits_the_age_of_the_actuators_answer() {
     assert_eq!(bench.head(MAIN), *a);
     bench.configure(|text| text.replace("hold_line_freshness_ms = 200", ""));
     bench.land(intent, b, MAIN).ok();
+}
+
+/// Configures a hold line whose answers do not expire on a slow machine.
+fn use_patient_hold_line(bench: &Bench) {
+    bench.keep_answers_fresh();
+    use_hold_line(bench, "hold_line_freshness_ms = 60000");
+}
+
+/// Pushes the second commit while the actuator fails between the claim and the last check.
+fn claim_before_outage(bench: &Bench, intent: IntentDigest) {
+    let [_, b, _] = bench.first_commits();
+    bench.actuator.fails(Some(1));
+    let push = bench.land(intent, b, MAIN);
+    push.refused("unavailable hold_line_missing");
+    assert_eq!(bench.effect(intent), "Claimed");
+    bench.actuator.fails(None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_of_the_actuator_only_delays_a_landing() {
+    let bench = Bench::new().await;
+    let [a, b, c] = bench.first_commits();
+    let intent = bench.committed(MAIN, a, b);
+    use_patient_hold_line(&bench);
+    bench.actuator.fails(Some(0));
+    let push = bench.land(intent, b, MAIN);
+    push.refused("unavailable hold_line_missing");
+    assert_eq!(bench.effect(intent), "Unclaimed");
+
+    claim_before_outage(&bench, intent);
+    // Each of these settles the open claims.
+    bench.push_candidate(c).ok();
+    let other = bench.committed("refs/heads/other", "", c);
+    bench.land(other, c, "refs/heads/other").ok();
+    assert!(bench.reconcile().ok().contains("\"open\":1"));
+    assert_eq!(bench.head(MAIN), *a);
+    bench.land(intent, b, MAIN).ok();
+    assert_eq!(bench.effect(intent), "Done");
+
+    bench.bare(&["update-ref", MAIN, a]).ok();
+    bench.land(intent, b, MAIN).refused("already_spent");
+    assert_eq!(bench.head(MAIN), *a);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claim_waits_for_a_retry_only_until_its_deadline_a_stop_or_the_next_epoch() {
+    type End = fn(&Bench);
+    let lapse: End = |bench| {
+        let mut shared = bench.cluster.lock();
+        let later = shared.world.now() + 11 * MINUTE_MS;
+        shared.world.tick(later);
+    };
+    let stop: End = |bench| {
+        let frozen = NodeBehaviour::Scope(ScopeState::Frozen);
+        bench.cluster.set_behaviour(3, frozen);
+    };
+    let next_epoch: End = |bench| {
+        let mut shared = bench.cluster.lock();
+        let other_scope = RedScope::ActionClass(ActionClass::ReleasePromote);
+        let red = Outbox::new().red(&shared.world, &other_scope);
+        let latch = shared.world.latch(red);
+        shared.world.stop(latch);
+    };
+    // Without a refusal code, `reconcile` ends the claim instead of a retry.
+    for (end, code) in [
+        (lapse, Some("effect_lapsed")),
+        (lapse, None),
+        (stop, None),
+        (next_epoch, Some("epoch_fenced")),
+    ] {
+        let bench = Bench::new().await;
+        let [a, b, _] = bench.first_commits();
+        let intent = bench.committed(MAIN, a, b);
+        use_patient_hold_line(&bench);
+        claim_before_outage(&bench, intent);
+        // With one silent node, the gate must wait for the node that reports the stop.
+        bench.cluster.set_behaviour(2, NodeBehaviour::Nothing);
+        end(&bench);
+        match code {
+            Some(code) => bench.land(intent, b, MAIN).refused(code),
+            None => bench.reconcile().ok(),
+        };
+        assert_eq!(bench.effect(intent), "Failed", "{code:?}");
+        assert_eq!(bench.head(MAIN), *a);
+    }
 }
