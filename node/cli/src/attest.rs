@@ -11,6 +11,10 @@
 //! their own.
 
 mod checkout;
+mod children;
+mod pipes;
+mod shell;
+pub(crate) mod source;
 
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
@@ -21,22 +25,28 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::{self, Access, Destination};
-use redlatch_link::text::pasted_id;
 use redlatch_link::{build_id, world};
 use redlatch_types::records::{
     ActorKind, ContractV1, GateFindingsV1, GateReceiptV1, GateVerdict, GitRef, LandPayload, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Name};
+use rustix::process::Pid;
 
 use crate::answer::Attested;
 use crate::client::{Client, Signer, random};
-use crate::git::{ObjectFormat, ObjectId};
+use crate::git::ObjectId;
+use crate::mission::limits::bounded;
 use crate::{Common, Done, environment, output};
+use children::Children;
+pub(crate) use pipes::check_passable;
+use pipes::{FailedWriter, Script};
 
 /// Maximum size of the log. A command that writes more is stopped.
 const LOG_BYTES_MAX: u64 = 256 << 20;
 /// How often the log's size is checked.
 const LOG_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The exit code by which a shell reports SIGPIPE.
+const BROKEN_PIPE: u8 = 141;
 /// PATH for the command, if the caller has none.
 const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
@@ -49,10 +59,10 @@ pub(crate) struct Attest {
     /// The repository's name in grants. Not needed if the runner may use only one repository.
     #[arg(long, value_name = "NAME")]
     repository: Option<Name>,
-    /// Full id of the commit.
-    #[arg(long, value_name = "ID")]
+    /// The commit: its full id, or a name in that repository such as HEAD or main.
+    #[arg(long, value_name = "COMMIT")]
     commit: String,
-    /// The command, run by /bin/sh.
+    /// The command, run by /bin/sh. It does not pass if a command inside a pipe fails.
     #[arg(long, value_name = "TEXT")]
     command: String,
     /// Name of this check, which policies can require.
@@ -116,14 +126,43 @@ impl Attest {
 }
 
 /// How the command ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum CommandEnd {
     /// The command ended by itself.
     Exit(ExitStatus),
-    /// The command was stopped at the time limit.
-    TimeLimit,
-    /// The command was stopped because its log was too large.
-    LogLimit,
+    /// The shell reported success, but a command inside a pipe had failed.
+    FailedInPipe(FailedWriter),
+    /// The command was stopped at its time limit, in seconds.
+    TimeLimit(u64),
+    /// The log had this many bytes, which is too large.
+    LogLimit(u64),
+}
+
+/// The result of a check.
+pub(crate) struct Checked {
+    /// The receipt, which is not signed yet.
+    pub(crate) receipt: GateReceiptV1,
+    /// How to change the command or its options, if that may make the check pass.
+    advice: Option<String>,
+}
+
+impl Checked {
+    /// Checks that the command has passed.
+    ///
+    /// # Errors
+    /// [`Failure`] with the findings and the name of the log.
+    pub(crate) fn passed(&self, log: &Path) -> Result<(), Failure> {
+        let findings = &self.receipt.verdict_and_findings;
+        if findings.verdict == GateVerdict::Passed {
+            return Ok(());
+        }
+        let sentences: Vec<&str> = findings.findings.iter().map(Text::as_str).collect();
+        let (verdict, sentences) = (findings.verdict, sentences.join("; "));
+        let text = format!("the check did not pass: {verdict} ({sentences})");
+        let hints = self.advice.iter().cloned();
+        let hints = hints.chain([format!("see the log: {}", log.display())]);
+        Err(Failure::new(ExitCode::Error, text).hint(hints.collect::<Vec<_>>().join("; ")))
+    }
 }
 
 /// The destinations of receipt and log.
@@ -140,56 +179,62 @@ struct Run {
     started_at: u64,
     ended_at: u64,
     environment: Digest,
+    log: Vec<u8>,
 }
 
 pub(crate) async fn run(arguments: &Attest, common: &Common) -> Done {
-    let command = Text::new(&arguments.command)
-        .ok()
-        .filter(|text| !text.as_str().trim().is_empty())
-        .ok_or_else(|| usage("--command must have 1 to 1024 bytes, and no control characters"))?;
+    let command: Text = bounded("--command", &arguments.command)?;
+    if command.as_str().trim().is_empty() {
+        return Err(usage("--command is empty"));
+    }
     let outputs = outputs(arguments)?;
     // The receipt names the organism's epoch. Use the newest one that a node proves, or else the known one.
     let client = Client::current(common, "runner").await?;
     let signer = client.signer_by_genesis().await?;
-    let receipt = check(arguments, command, &signer, &outputs.log).await?;
-    let envelope = signer.seal(client.rosters().scope(), &receipt);
+    let checked = check(arguments, command, &signer, &outputs.log).await?;
+    let envelope = signer.seal(client.rosters().scope(), &checked.receipt);
     let bytes = envelope.to_canonical();
     outputs.receipt.write(&bytes, Access::Public)?;
-    report(&receipt, &bytes, arguments, &outputs, common)
+    report(&checked.receipt, &bytes, arguments, &outputs, common)?;
+    checked.passed(&outputs.log_name).map(|()| 0)
 }
 
-/// Runs the command on the commit. Writes the log, and returns the receipt, which is not signed yet.
+/// Runs the command on the commit, and writes the log. Leaves no process and no checkout behind.
 ///
 /// # Errors
-/// [`Failure`] if the command could not run. A command that fails is a result.
+/// [`Failure`] if the command could not run, or if a signal cancelled the check. A command that fails is a result.
 pub(crate) async fn check(
     arguments: &Attest,
     command: Text,
     signer: &Signer,
     log_destination: &Destination,
-) -> Result<GateReceiptV1, Failure> {
+) -> Result<Checked, Failure> {
     let repository = repository(arguments, signer)?;
-    let pasted = pasted_id(&arguments.commit);
-    let (id, format) = commit(pasted.as_deref().unwrap_or(&arguments.commit))?;
-    let work = tempfile::tempdir().map_err(|error| failed("make a folder", &error))?;
-    let tree = checkout::checkout(work.path(), &arguments.repo, &id, format)?;
+    let (id, format) = source::commit(&arguments.commit, &arguments.repo)?;
+    let children = Children::watch()?;
+    let folder = tempfile::tempdir().map_err(|error| failed("make a folder", &error))?;
+    let work = folder.path();
     // The log is read again for its digest. So a pipe or device gets a copy at the end.
     let log = log_destination.file().map(Path::to_owned);
-    let log = log.unwrap_or_else(|| work.path().join("log"));
-    let run = execute(arguments, work.path(), &tree, &log).await?;
-    let findings = findings(&run, &log, arguments.expect.as_deref())?;
+    let log = log.unwrap_or_else(|| work.join("log"));
+    let run = async {
+        let script = Script::new(&arguments.command, &work.join("pipes"))?;
+        let tree = checkout::checkout(work, &arguments.repo, &id, format)?;
+        execute(arguments, &script, &children, work, &tree, &log).await
+    };
+    let run = run.await;
+    checkout::remove(work);
+    children.finish()?;
+    let run = run?;
     if log_destination.file().is_none() {
-        let bytes = file::read_file(&log)?;
-        log_destination.write(&bytes, Access::Public)?;
+        log_destination.write(&run.log, Access::Public)?;
     }
-    Ok(receipt(
-        arguments,
-        command,
-        repository,
-        &id,
-        findings,
-        run.environment,
-    ))
+    let findings = findings(&run, arguments.expect.as_deref());
+    let environment = run.environment;
+    Ok(Checked {
+        advice: advice(&run.end, &run.log),
+        receipt: receipt(arguments, command, repository, &id, findings, environment),
+    })
 }
 
 /// Checks the destinations of receipt and log before anything runs.
@@ -239,21 +284,12 @@ fn repository(arguments: &Attest, signer: &Signer) -> Result<Name, Failure> {
                 "{} is not enrolled for repository {name}",
                 subject.subject_id
             ),
-        )),
+        )
+        .hint("use a runner of that repository: redlatch governance lists the subjects")),
         (None, _) => Err(usage(
             "this runner may use several repositories: choose one with --repository",
         )),
     }
-}
-
-fn commit(text: &str) -> Result<(ObjectId, ObjectFormat), Failure> {
-    let format = match text.len() {
-        64 => ObjectFormat::Sha256,
-        _ => ObjectFormat::Sha1,
-    };
-    let id = ObjectId::parse(text, format)
-        .ok_or_else(|| usage("--commit is not a full object id; git rev-parse prints one"))?;
-    Ok((id, format))
 }
 
 /// The environment of the command: four standard variables, and those named with `--pass-env`.
@@ -289,7 +325,15 @@ fn environment_digest(variables: &[(String, String)], work: &Path) -> Digest {
     Digest::of(&lines.to_canonical())
 }
 
-async fn execute(arguments: &Attest, work: &Path, tree: &Path, log: &Path) -> Result<Run, Failure> {
+async fn execute(
+    arguments: &Attest,
+    script: &Script,
+    children: &Children,
+    work: &Path,
+    tree: &Path,
+    log: &Path,
+) -> Result<Run, Failure> {
+    children.adopt_orphans()?;
     let output = File::create(log).map_err(|error| failed("create the log", &error))?;
     let errors = output
         .try_clone()
@@ -297,7 +341,7 @@ async fn execute(arguments: &Attest, work: &Path, tree: &Path, log: &Path) -> Re
     let variables = variables(arguments, work);
     let started_at = world::now_unix_ms();
     let mut child = tokio::process::Command::new("/bin/sh")
-        .args(["-c", &arguments.command])
+        .args(["-c", &script.text])
         .current_dir(tree)
         .env_clear()
         .envs(variables.iter().cloned())
@@ -307,71 +351,106 @@ async fn execute(arguments: &Attest, work: &Path, tree: &Path, log: &Path) -> Re
         .process_group(0)
         .spawn()
         .map_err(|error| failed("start /bin/sh", &error))?;
-    let group = child.id();
-    let end = wait(&mut child, log, Duration::from_secs(arguments.time_limit)).await?;
+    let shell = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+    let reap = || children.reap_orphans(shell);
+    let end = wait(&mut child, log, arguments.time_limit, reap).await;
+    // Read this first, because the next step kills the commands of a pipe in the background.
+    let failed_writer = script.failed_writer();
     // Kill processes that the command left running. They could still write to the log, which is hashed next.
-    kill_group(group);
-    if !matches!(end, CommandEnd::Exit(_)) {
-        child
-            .wait()
-            .await
-            .map_err(|error| failed("end the command", &error))?;
-    }
+    children.end(shell).await;
     let ended_at = world::now_unix_ms().max(started_at);
+    let end = match (cut_log(log)?, end?, failed_writer?) {
+        (Some(bytes), ..) => CommandEnd::LogLimit(bytes),
+        (None, CommandEnd::Exit(status), Some(writer)) if status.success() => {
+            CommandEnd::FailedInPipe(writer)
+        }
+        (None, end, _) => end,
+    };
     Ok(Run {
         end,
         started_at,
         ended_at,
         environment: environment_digest(&variables, work),
+        log: file::read_at_most(log, LOG_BYTES_MAX)?,
     })
 }
 
+/// Waits for at most `seconds` until the command ends. Calls `meanwhile` at intervals.
 async fn wait(
     child: &mut tokio::process::Child,
     log: &Path,
-    limit: Duration,
+    seconds: u64,
+    meanwhile: impl Fn(),
 ) -> Result<CommandEnd, Failure> {
-    let begun = world::Monotonic::now();
+    let (begun, limit) = (world::Monotonic::now(), Duration::from_secs(seconds));
     loop {
         let left = limit.saturating_sub(begun.elapsed());
-        match world::timeout(left.min(LOG_CHECK_INTERVAL), child.wait()).await {
-            Ok(status) => {
-                let status = status.map_err(|error| failed("wait for the command", &error))?;
-                return Ok(CommandEnd::Exit(status));
-            }
-            Err(_) if begun.elapsed() >= limit => return Ok(CommandEnd::TimeLimit),
-            Err(_) if fs::metadata(log).is_ok_and(|it| it.len() > LOG_BYTES_MAX) => {
-                return Ok(CommandEnd::LogLimit);
-            }
-            Err(_) => {}
+        if let Ok(status) = world::timeout(left.min(LOG_CHECK_INTERVAL), child.wait()).await {
+            let status = status.map_err(|error| failed("wait for the command", &error))?;
+            return Ok(CommandEnd::Exit(status));
         }
+        if begun.elapsed() >= limit {
+            return Ok(CommandEnd::TimeLimit(seconds));
+        }
+        if let Some(bytes) = excess(log) {
+            return Ok(CommandEnd::LogLimit(bytes));
+        }
+        meanwhile();
     }
 }
 
-fn kill_group(group: Option<u32>) {
-    let group = group.and_then(|id| i32::try_from(id).ok());
-    if let Some(group) = group.and_then(rustix::process::Pid::from_raw) {
-        // Fails if the group has no processes any more.
-        let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
-    }
+/// The size of the log, if it is too large.
+fn excess(log: &Path) -> Option<u64> {
+    let bytes = fs::metadata(log).ok()?.len();
+    (bytes > LOG_BYTES_MAX).then_some(bytes)
 }
 
-fn findings(run: &Run, log: &Path, expect: Option<&str>) -> Result<GateFindingsV1, Failure> {
-    let bytes = file::read_file(log)?;
-    let found = expect.is_none_or(|text| contains(&bytes, text.as_bytes()));
-    let (verdict, finding) = judge(run.end, !bytes.trim_ascii().is_empty(), found);
-    let exit_code = match run.end {
+/// Cuts a log that is too large at the limit. Returns its former size.
+fn cut_log(log: &Path) -> Result<Option<u64>, Failure> {
+    let bytes = excess(log);
+    if bytes.is_some() {
+        let file = File::options().write(true).open(log);
+        let cut = file.and_then(|it| it.set_len(LOG_BYTES_MAX));
+        cut.map_err(|error| failed("cut the log", &error))?;
+    }
+    Ok(bytes)
+}
+
+fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
+    let found = expect.is_none_or(|text| contains(&run.log, text.as_bytes()));
+    let (verdict, finding) = judge(&run.end, !run.log.trim_ascii().is_empty(), found);
+    let exit_code = match &run.end {
         CommandEnd::Exit(status) => status.code().and_then(|code| u64::try_from(code).ok()),
-        _ => None,
+        CommandEnd::FailedInPipe(writer) => Some(writer.code.into()),
+        CommandEnd::TimeLimit(_) | CommandEnd::LogLimit(_) => None,
     };
-    Ok(GateFindingsV1 {
+    GateFindingsV1 {
         verdict,
         exit_code_optional: exit_code,
         started_at_clock: run.started_at,
         ended_at_clock: run.ended_at,
-        log_digest: Digest::of(&bytes),
-        log_bytes: u64::try_from(bytes.len()).unwrap_or(u64::MAX),
+        log_digest: Digest::of(&run.log),
+        log_bytes: u64::try_from(run.log.len()).unwrap_or(u64::MAX),
         findings: vec![Text::lossy(&finding)],
+    }
+}
+
+/// How to change the command or its options, if its end does not show that the commit is bad.
+fn advice(end: &CommandEnd, log: &[u8]) -> Option<String> {
+    Some(match end {
+        CommandEnd::Exit(status) if status.success() && log.trim_ascii().is_empty() => {
+            "a command must print something: append && echo ok".to_owned()
+        }
+        CommandEnd::Exit(_) => return None,
+        CommandEnd::FailedInPipe(FailedWriter { command, code }) => {
+            let condition = match *code {
+                BROKEN_PIPE => "if this command never ends by itself",
+                _ => "if this command may fail",
+            };
+            format!("{condition}, write {{ {command} || true; }} in the pipe")
+        }
+        CommandEnd::TimeLimit(_) => "allow more seconds with --time-limit".to_owned(),
+        CommandEnd::LogLimit(_) => "let the command print less".to_owned(),
     })
 }
 
@@ -383,11 +462,19 @@ fn contains(bytes: &[u8], expected: &[u8]) -> bool {
 }
 
 /// The verdict on a run. A command without output, or without the expected text, has checked nothing.
-fn judge(end: CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
+fn judge(end: &CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
+    let failed = |finding| (GateVerdict::Failed, finding);
     let status = match end {
-        CommandEnd::TimeLimit => return (GateVerdict::Failed, "stopped at the time limit".into()),
-        CommandEnd::LogLimit => {
-            return (GateVerdict::Failed, "stopped: the log is too large".into());
+        CommandEnd::TimeLimit(seconds) => {
+            return failed(format!("stopped at the time limit of {seconds} s"));
+        }
+        CommandEnd::LogLimit(bytes) => {
+            return failed(format!(
+                "stopped: the log has {bytes} bytes, but the limit is {LOG_BYTES_MAX}"
+            ));
+        }
+        CommandEnd::FailedInPipe(FailedWriter { command, code }) => {
+            return failed(format!("exit code {code} inside a pipe: {command}"));
         }
         CommandEnd::Exit(status) => status,
     };
@@ -451,7 +538,7 @@ fn report(
     arguments: &Attest,
     outputs: &Outputs,
     common: &Common,
-) -> Done {
+) -> Result<(), Failure> {
     let findings = &receipt.verdict_and_findings;
     let exit_code = findings.exit_code_optional;
     let answer = Attested {
@@ -477,18 +564,7 @@ fn report(
             ("log", answer.log.clone()),
         ])
     })?;
-    let sentences = answer.findings;
-    match findings.verdict {
-        GateVerdict::Passed => Ok(0),
-        verdict => Err(Failure::new(
-            ExitCode::Error,
-            format!(
-                "the check did not pass: {verdict} ({})",
-                sentences.join("; ")
-            ),
-        )
-        .hint(format!("see the log: {}", outputs.log_name.display()))),
-    }
+    Ok(())
 }
 
 fn usage(text: &str) -> Failure {
@@ -518,12 +594,12 @@ mod tests {
                 true,
                 GateVerdict::Failed,
             ),
-            (CommandEnd::TimeLimit, true, true, GateVerdict::Failed),
-            (CommandEnd::LogLimit, true, true, GateVerdict::Failed),
+            (CommandEnd::TimeLimit(1), true, true, GateVerdict::Failed),
+            (CommandEnd::LogLimit(1), true, true, GateVerdict::Failed),
         ];
         for (end, wrote, found, expected) in table {
             assert_eq!(
-                judge(end, wrote, found).0,
+                judge(&end, wrote, found).0,
                 expected,
                 "{end:?} {wrote} {found}"
             );

@@ -37,6 +37,7 @@ use serde::{Deserialize, Serialize};
 use crate::approve::authenticator;
 use crate::found::configs::is_unset;
 use crate::in_force::InForce;
+pub(crate) use crate::mission::MissionSources;
 use crate::output::note;
 use crate::request::Request;
 use crate::{Common, init, receipt};
@@ -93,22 +94,6 @@ pub(crate) struct ClientConfig {
     pub(crate) missions: MissionSources,
     /// Certificate, key, authority and pinned peers.
     pub(crate) tls: Tls,
-}
-
-/// What `redlatch mission verify` may read. An agent chooses the target, so there is no default.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default)]
-pub(crate) struct MissionSources {
-    /// Hosts from which missions may read URLs, on any port.
-    pub(crate) hosts: Vec<String>,
-    /// Folder below which missions may read files. If empty, they read none.
-    pub(crate) folder: PathBuf,
-}
-
-impl MissionSources {
-    fn is_empty(&self) -> bool {
-        *self == MissionSources::default()
-    }
 }
 
 /// Connections to the nodes, on behalf of one subject.

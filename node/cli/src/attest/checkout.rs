@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -72,6 +73,22 @@ pub(super) fn checkout(
                     "set TMPDIR to a folder whose file system supports symbolic links and case-sensitive names",
             ))
         }
+    }
+}
+
+/// Removes the folder of a check. A command may have left read-only folders in it, as Go's module cache does.
+pub(super) fn remove(work: &Path) {
+    let mut folders = vec![work.to_owned()];
+    while let Some(folder) = folders.pop() {
+        // If this fails, the removal reports the cause.
+        let _ = fs::set_permissions(&folder, fs::Permissions::from_mode(0o700));
+        let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
+        let inner = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+        folders.extend(inner.map(|it| it.path()));
+    }
+    if let Err(error) = fs::remove_dir_all(work) {
+        let work = work.display();
+        output::note(&format!("cannot remove the checkout {work}: {error}"));
     }
 }
 

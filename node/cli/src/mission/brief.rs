@@ -13,6 +13,8 @@ use std::path::Path;
 use clap::Args;
 use redlatch_link::config::{self, ConfigError, Sources};
 use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::text::pasted_id;
+use redlatch_types::limits::{MISSION_STEPS_MAX, NAME_LEN_MAX};
 use redlatch_types::records::{
     ActorKind, BoundedText, BriefV1, ClientIdentityV1, ContractV1, LongText, MissingField,
     ProofMethod, ReadinessV1, StepPhase, Text,
@@ -20,10 +22,14 @@ use redlatch_types::records::{
 use redlatch_types::{Name, SubjectId};
 use serde::Deserialize;
 
-use super::parse_number;
+use super::{form, limits, parse_number};
+use crate::attest;
+use crate::git::full_ref;
 
 /// How long a readiness record holds, if the file does not say it.
 const READY_DAYS: u64 = 7;
+/// Maximum size of the file, with its comments.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Milliseconds of a day.
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -74,7 +80,7 @@ pub(crate) struct ContractOptions {
     /// Proven if a runner runs this command on the claimed commit, and it passes.
     #[arg(long, value_name = "TEXT")]
     command: Option<String>,
-    /// Proven if a landing moves this ref: refs/heads/…
+    /// Proven if a landing moves this branch, such as main.
     #[arg(long, value_name = "REF")]
     land: Option<String>,
     /// Proven if a runner finds the expected text in this file, ref or URL.
@@ -124,6 +130,7 @@ pub(super) struct Caller<'a> {
 /// # Errors
 /// [`Failure`] that names file, line and key.
 pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
+    limits::check_file(path, FILE_BYTES_MAX)?;
     config::load(&Sources::none().file(path)).map_err(|error| match error {
         ConfigError::Unreadable { path, source } => {
             let text = format!("cannot read the brief {}: {source}", path.display());
@@ -150,17 +157,24 @@ impl BriefFile {
             let phase = phase.map_err(|error| usage(&format!("{name}: phase: {error}")))?;
             let options = ContractOptions::from(step);
             let contract = options.contract(phase.unwrap_or(StepPhase::Work), caller);
-            let complete = contract.and_then(|it| check_step(it, caller));
-            steps.push(complete.map_err(|failure| Failure {
+            steps.push(contract.map_err(|failure| Failure {
                 text: format!("{name}: {}", failure.text),
                 ..failure
             })?);
         }
         let goal = text("goal", &self.goal)?;
-        steps.extend(acceptance(&goal, &steps));
+        let added = acceptance(&goal, &steps);
+        let unit = match added {
+            Some(_) => "entries with the added acceptance step",
+            None => "entries",
+        };
+        steps.extend(added);
+        limits::check("steps", steps.len() as u64, unit, MISSION_STEPS_MAX as u64)?;
         steps.sort_by_key(|it| it.phase);
         let mut places = names::<Name>("places", &self.places)?;
         places.extend(steps.iter().map(|it| it.place.clone()));
+        let places = ascending(places);
+        limits::check_list("places, with those of the steps,", &places)?;
         let supersedes = self.supersedes.as_deref().map(parse_number).transpose();
         let agent = self.agent.as_deref().map(|it| name("agent", it));
         let brief = BriefV1 {
@@ -169,7 +183,7 @@ impl BriefFile {
             agent: agent.unwrap_or_else(|| Ok(caller.subject.subject_id.clone()))?,
             contacts: names("contacts", &self.contacts)?,
             budget: self.budget,
-            places: ascending(places),
+            places,
             supersedes_optional: supersedes.map_err(|it| usage(&format!("supersedes: {it}")))?,
         };
         brief
@@ -196,9 +210,15 @@ impl BriefFile {
     }
 }
 
-/// Refuses an incomplete step. Names the key of the file, because the record has other names.
+/// Refuses a step that is incomplete, or that can never be proven. Names the key of the file, because the record has other names.
 fn check_step(step: ContractV1, caller: &Caller<'_>) -> Result<ContractV1, Failure> {
     let Err(missing) = step.check(std::slice::from_ref(&step.place)) else {
+        match step.method {
+            ProofMethod::Command => attest::check_passable(step.target.as_str())?,
+            ProofMethod::Landing => form::check_landing(step.target.as_str())?,
+            ProofMethod::Readback => form::check_readback(&step)?,
+            ProofMethod::Judgement => {}
+        }
         return Ok(step);
     };
     let key = key(step.method);
@@ -261,17 +281,15 @@ impl ContractOptions {
         caller: &Caller<'_>,
     ) -> Result<ContractV1, Failure> {
         let (method, target) = self.method()?;
-        let target = one_line(key(method), target)?;
-        if method == ProofMethod::Readback {
-            super::target::check_form(target.as_str())?;
-        }
-        if method == ProofMethod::Landing && !target.as_str().starts_with("refs/") {
-            // No landing could ever prove it.
-            return Err(usage(
-                "land must be the full name of a ref, such as refs/heads/main",
-            ));
-        }
+        let target = match method {
+            ProofMethod::Landing => one_line(key(method), &full_ref(target.trim()))?,
+            _ => one_line(key(method), target)?,
+        };
         let expected = match (&self.expected, method.fixed_result()) {
+            // Git prints ids in lower case.
+            (Some(given), None) if target.as_str().starts_with("refs/") => {
+                one_line("expected", pasted_id(given).as_deref().unwrap_or(given))?
+            }
             (Some(given), _) => one_line("expected", given)?,
             (None, fixed) => Text::lossy(fixed.unwrap_or_default()),
         };
@@ -287,7 +305,8 @@ impl ContractOptions {
             ([], true) => runners(&place, caller.subjects),
             (given, _) => names("verifiers", given)?,
         };
-        Ok(ContractV1 {
+        limits::check_list("verifiers", &verifiers)?;
+        let contract = ContractV1 {
             phase,
             claim,
             method,
@@ -295,7 +314,8 @@ impl ContractOptions {
             target,
             expected,
             verifiers,
-        })
+        };
+        check_step(contract, caller)
     }
 
     fn method(&self) -> Result<(ProofMethod, &str), Failure> {
@@ -362,7 +382,7 @@ pub(super) fn text<const MAX: usize>(
     value: &str,
 ) -> Result<BoundedText<MAX>, Failure> {
     let one_line = value.trim().replace("\r\n", " ").replace('\n', " ");
-    BoundedText::new(&one_line).map_err(|error| usage(&format!("{field}: {error}")))
+    limits::bounded(field, &one_line)
 }
 
 /// A text that a runner executes or compares. Joined lines would have another meaning.
@@ -375,6 +395,7 @@ fn one_line(field: &str, value: &str) -> Result<Text, Failure> {
 }
 
 fn texts(field: &str, values: &[String]) -> Result<Vec<Text>, Failure> {
+    limits::check_list(field, values)?;
     values.iter().map(|it| text(field, it)).collect()
 }
 
@@ -382,7 +403,9 @@ fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
     field: &str,
     value: &str,
 ) -> Result<T, Failure> {
-    let parsed = value.trim().parse::<T>();
+    let value = value.trim();
+    limits::check(field, value.len() as u64, "bytes", NAME_LEN_MAX as u64)?;
+    let parsed = value.parse::<T>();
     parsed.map_err(|error| usage(&format!("{field}: {error}")))
 }
 
@@ -392,7 +415,9 @@ pub(super) fn names<T: Ord + std::str::FromStr<Err: std::fmt::Display>>(
     values: &[String],
 ) -> Result<Vec<T>, Failure> {
     let parsed: Result<Vec<T>, Failure> = values.iter().map(|it| name(field, it)).collect();
-    parsed.map(ascending)
+    let names = ascending(parsed?);
+    limits::check_list(field, &names)?;
+    Ok(names)
 }
 
 pub(super) fn usage(text: &str) -> Failure {
@@ -507,10 +532,6 @@ mod tests {
                 "goal = 'a parser'\n[[steps]]\nphase = 'readiness'\nland = 'refs/heads/main'\n",
                 "step 1: phase readiness",
             ),
-            (
-                "goal = 'a parser'\n[[steps]]\nland = 'main'\n",
-                "refs/heads/main",
-            ),
             ("goals = 'a parser'\n", "goals"),
         ];
         for (toml, field) in cases {
@@ -518,6 +539,109 @@ mod tests {
             assert_eq!(failure.code, ExitCode::Usage, "{failure}");
             assert!(failure.text.contains(field), "{failure}");
         }
+    }
+
+    fn step_of(keys: &str) -> Result<ContractV1, Failure> {
+        let brief = brief_of(&format!("goal = 'a parser'\n[[steps]]\n{keys}\n"));
+        brief.map(|it| it.steps[0].clone())
+    }
+
+    #[test]
+    fn refuses_steps_that_can_never_be_proven() {
+        let id = "1a".repeat(20);
+        let read =
+            |target: &str, expected: &str| format!("read = '{target}'\nexpected = '{expected}'");
+        let branches = [
+            "refs/tags/v1",
+            "release/*",
+            "my branch",
+            "a..b",
+            "HEAD",
+            &id,
+        ];
+        let landings = branches.map(|it| (format!("land = '{it}'"), "name one branch"));
+        let others = [
+            ("command = 'test -f a'".to_owned(), "echo ok"),
+            (read("refs/heads/main", "1a2b3c"), "full id"),
+            (read("http://example.org/a", "2.0"), "https"),
+            (read("https://me:secret@example.org/a", "2.0"), "login"),
+            (read("https://example.org/a/%2E%2E/b", "absent"), "one page"),
+            (
+                read("https://example.org/a", "2.0") + "\nplace = 'demo'",
+                "its host",
+            ),
+            (read("../a", "2.0"), "below"),
+            (read("docs/", "2.0"), "one file"),
+            (read("example.org/a", "absent"), "begin it with ./"),
+        ];
+        for (keys, hint) in landings.into_iter().chain(others) {
+            let failure = step_of(&keys).expect_err(&keys);
+            assert_eq!(failure.code, ExitCode::Usage, "{failure}");
+            assert!(failure.text.starts_with("step 1: "), "{failure}");
+            assert!(failure.to_string().contains(hint), "{failure}");
+        }
+        for target in [
+            "./example.org/a",
+            "conf.d/a.txt",
+            ".ssh/key",
+            "refs/tags/v1",
+        ] {
+            step_of(&read(target, "absent")).expect(target);
+        }
+        let landing = step_of("land = 'main'").expect("a short name");
+        assert_eq!(landing.target.as_str(), "refs/heads/main");
+        let tag = step_of(&read("refs/tags/v1", &id.to_uppercase())).expect("an id");
+        assert_eq!(tag.expected.as_str(), id);
+    }
+
+    #[test]
+    fn a_limit_names_the_field_the_amount_and_the_limit() {
+        let list = |key| {
+            let names: Vec<String> = (0..65).map(|n| format!("x{n}")).collect();
+            format!("{key} = {names:?}\n")
+        };
+        let step = "[[steps]]\ncommand = 'ls'\n";
+        let long = "a".repeat(1_025);
+        for (toml, expected) in [
+            (
+                list("places") + SHORT,
+                "places has 65 entries, but the limit is 64",
+            ),
+            (
+                list("contacts") + SHORT,
+                "contacts has 65 entries, but the limit is 64",
+            ),
+            (
+                SHORT.to_owned() + &list("verifiers"),
+                "verifiers has 65 entries",
+            ),
+            (
+                SHORT.to_owned() + &step.repeat(127),
+                "steps has 129 entries with the added acceptance step, but the limit is 128",
+            ),
+            (
+                SHORT.replace("make test", &long),
+                "step 1: command has 1025 bytes, but the limit is 1024",
+            ),
+            (
+                SHORT.replace("a parser", "a\tb"),
+                "goal has the control character \\t",
+            ),
+            (
+                "#".repeat(2 << 20),
+                "brief.toml has 2097152 bytes, but the limit is 1048576",
+            ),
+        ] {
+            let failure = brief_of(&toml).expect_err(expected);
+            assert!(failure.text.contains(expected), "{failure}");
+        }
+        let mut file = BriefFile::default();
+        file.readiness.tools = vec!["git".to_owned(); 100];
+        let failure = file.readiness().expect_err("too many");
+        assert_eq!(
+            failure.text,
+            "readiness.tools has 100 entries, but the limit is 64"
+        );
     }
 
     #[test]

@@ -20,12 +20,13 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
     BranchKind, BriefV1, ClaimV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis,
-    MissionChange, MissionCommandV1, MissionEventV1, ReadbackV1, ReadinessV1, RunnerEvidence,
+    MissionChange, MissionCommandV1, MissionEventV1, MissionReadingV1, ReadbackV1, ReadinessV1,
+    RunnerEvidence,
 };
-use redlatch_types::{Canonical, Digest, MissionNumber, NotCanonical, Refusal};
+use redlatch_types::{Canonical, Digest, MissionNumber, NotCanonical};
 
-use super::{COMMIT_NOTE, commit_value};
-use crate::client::{Client, refused};
+use super::{COMMIT_NOTE, commit_value, hints};
+use crate::client::Client;
 use crate::output;
 
 /// How many events are read at the same time. One after the other would take too long for a mission with thousands.
@@ -78,13 +79,25 @@ pub(crate) async fn fetch_state(
     first_state(fetch_live(client, Some(number)).await?)
 }
 
+/// The state of a mission that must be live, without its texts.
+///
+/// # Errors
+/// [`Failure`] if no node answers, or if the mission does not exist or has ended.
+pub(super) async fn fetch_live_state(
+    client: &Client,
+    number: MissionNumber,
+) -> Result<(v1::LiveMission, Mission), Failure> {
+    let listed = fetch_live(client, Some(number)).await?;
+    let last = MissionNumber(listed.last);
+    first_state(listed)?.ok_or_else(|| hints::not_live(number, last))
+}
+
 /// Number of the last event of a live mission.
 ///
 /// # Errors
 /// [`Failure`] if no node answers, or if the mission does not exist or has ended.
 pub(crate) async fn fetch_head(client: &Client, number: MissionNumber) -> Result<u64, Failure> {
-    let state = fetch_state(client, number).await?;
-    let (summary, _) = state.ok_or_else(|| refused(Refusal::UnknownMission))?;
+    let (summary, _) = fetch_live_state(client, number).await?;
     Ok(summary.head)
 }
 
@@ -97,8 +110,7 @@ impl MissionFacts {
         client: &Client,
         number: MissionNumber,
     ) -> Result<MissionFacts, Failure> {
-        let live = fetch_state(client, number).await?;
-        let (summary, state) = live.ok_or_else(|| refused(Refusal::UnknownMission))?;
+        let (summary, state) = fetch_live_state(client, number).await?;
         let events = fetch_events(client, number).await?;
         if events.last().is_none_or(|it| it.head < state.head) {
             let text = "a node does not have all events of the mission yet";
@@ -221,7 +233,8 @@ fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
             }
             RunnerEvidence::Readback(it) if it.digest() == proof => {
                 let readback = ReadbackV1::from_canonical(&it.body.0).ok()?;
-                (readback.result.to_string(), readback.read_at_clock)
+                let result = seen(reading).unwrap_or_else(|| readback.result.to_string());
+                (result, readback.read_at_clock)
             }
             RunnerEvidence::Receipt(_) | RunnerEvidence::Readback(_) => return None,
         },
@@ -231,6 +244,16 @@ fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
         MissionBasis::Answer(_) | MissionBasis::Command(_) | MissionBasis::Journal => return None,
     };
     Some(format!("{result}, at {}", output::time(at)))
+}
+
+/// What a runner read, and where. `None` for a gate receipt, and for a readback that only repeats the target.
+pub(super) fn seen(reading: &MissionReadingV1) -> Option<String> {
+    let RunnerEvidence::Readback(signed) = &reading.evidence else {
+        return None;
+    };
+    let readback = ReadbackV1::from_canonical(&signed.body.0).ok()?;
+    let (result, source) = (readback.result, readback.resolved_target);
+    (source != reading.contract.target).then(|| format!("{result}, read from {source}"))
 }
 
 /// The commit that a claim is about, if its note begins with it and it has the claimed digest.

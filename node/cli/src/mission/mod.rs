@@ -10,11 +10,14 @@
 mod brief;
 mod export;
 pub(crate) mod facts;
+mod form;
 mod hints;
 mod history;
+pub(crate) mod limits;
 mod person;
 mod propose;
 pub(crate) mod question;
+mod repository;
 pub(crate) mod show;
 mod target;
 mod verify;
@@ -38,11 +41,13 @@ use redlatch_types::{
 };
 
 use crate::answer::MissionChanged;
+use crate::attest::source;
 use crate::client::{Client, Signer, Stamp, refused, unexpected_answer};
 use crate::request::Request;
 use crate::{Common, Done, output};
 use brief::{Caller, ContractOptions, names, text, usage};
-use facts::{MissionFacts, fetch_head, fetch_state};
+use facts::{MissionFacts, fetch_head, fetch_live_state};
+pub(crate) use target::MissionSources;
 
 /// Begins the note of a claim about a commit. The id follows, and then a colon if there is more.
 const COMMIT_NOTE: &str = "commit ";
@@ -125,10 +130,11 @@ pub(crate) struct AgentAct {
 pub(crate) struct Claim {
     #[command(flatten)]
     act: AgentAct,
-    /// The commit on which the command passes, or to which the ref points.
-    #[arg(long, value_name = "ID")]
+    /// The commit on which the command passes, or to which the ref points: its full id, or a name such as HEAD in the
+    /// current folder.
+    #[arg(long, value_name = "COMMIT")]
     commit: Option<String>,
-    /// A copy of what the runner will read.
+    /// A copy of everything that the runner will read. Without it, the claim is only about the expected line.
     #[arg(long, value_name = "FILE", conflicts_with = "commit")]
     file: Option<PathBuf>,
     /// The runner will find that the target does not exist.
@@ -223,12 +229,28 @@ impl<'a> Attempt<'a> {
         build: impl Fn(u64) -> MissionActV1,
     ) -> Result<Submitted, Failure> {
         let (client, signer) = (self.client, &self.signer);
+        let act = build(u64::MAX);
+        limits::check_command(&MissionCommandV1 { mission, head, act })?;
         let command = |stamp: &Stamp| {
             let act = build(stamp.state_time);
             signer.mission(stamp, request, &MissionCommandV1 { mission, head, act })
         };
         let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, command);
         submitted.await
+    }
+
+    /// Turns the journal's refusal of an act into a failure that names its cause.
+    async fn unless_refused(
+        &self,
+        submitted: Submitted,
+        mission: MissionNumber,
+        act: &MissionActV1,
+    ) -> Result<Submitted, Failure> {
+        let Reply::Refused(refusal) = submitted.reply else {
+            return Ok(submitted);
+        };
+        let caller = &self.signer.subject.subject_id;
+        Err(hints::refused_act(self.client, caller, mission, act, refusal).await)
     }
 }
 
@@ -244,6 +266,12 @@ async fn act(client: &Client, command: &MissionCommand, common: &Common) -> Done
         MissionCommand::Close(it) => (it.act(), it.result()),
         _ => return Err(usage("this command is no act of an agent")),
     };
+    if let MissionCommand::Claim(Claim {
+        file: Some(file), ..
+    }) = command
+    {
+        limits::check_file(file, target::FILE_BYTES_MAX)?;
+    }
     let mut attempt = Attempt::new(client, *event_id, common).await?;
     let submitted = match attempt.first.take() {
         Some(first) => first,
@@ -251,12 +279,9 @@ async fn act(client: &Client, command: &MissionCommand, common: &Common) -> Done
             let (act, head) = built(client, *mission, command, &attempt.signer).await?;
             let build = |_| act.clone();
             let submitted = attempt.send(&attempt.request, *mission, head, build);
-            let submitted = submitted.await?;
-            if let Reply::Refused(refusal) = &submitted.reply {
-                let caller = &attempt.signer.subject.subject_id;
-                return Err(hints::refused_act(client, caller, *mission, &act, *refusal).await);
-            }
-            submitted
+            attempt
+                .unless_refused(submitted.await?, *mission, &act)
+                .await?
         }
     };
     print_changed(submitted, result, attempt.request.event, common)
@@ -280,16 +305,21 @@ async fn built(
             return Ok((MissionActV1::Claim(claim(it, &contract)?), facts.state.head));
         }
         MissionCommand::Branch(it) => {
-            let subjects = client.in_force().await?.subjects;
+            let rules = client.in_force().await?;
             let caller = Caller {
                 subject: &signer.subject,
-                subjects: &subjects,
+                subjects: &rules.subjects,
             };
-            let live = fetch_state(client, mission).await?;
-            let (_, state) = live.ok_or_else(|| refused(Refusal::UnknownMission))?;
+            let (_, state) = fetch_live_state(client, mission).await?;
             let contract = it.contract.contract(StepPhase::Work, &caller)?;
-            let checked = contract.check(&state.scope.places);
-            checked.map_err(|missing| usage(&missing.to_string()))?;
+            let (place, places) = (&contract.place, &state.scope.places);
+            if !places.contains(place) {
+                let (id, places) = (mission.id(), hints::join(places));
+                let text = format!("the scope of {id} has the places {places}, and not {place}");
+                return Err(usage(&text)
+                    .hint("use one of them, or propose a mission that supersedes this one"));
+            }
+            propose::check_provers(&contract, &state.agent, &[], &rules)?;
             let branch = BranchV1 {
                 kind: it.kind,
                 is_blocking: !it.parallel,
@@ -313,29 +343,30 @@ async fn built(
 
 /// The claim about a contract. Its value is the digest of what the verifier will find.
 fn claim(arguments: &Claim, contract: &ContractV1) -> Result<ClaimV1, Failure> {
+    let commit = arguments.commit.as_deref();
+    let commit = commit.map(|it| source::commit(it, ".")).transpose()?;
+    let commit = commit.map(|(id, _)| id.to_string());
     // The journal has only a digest of the commit. The note names it for people and for `mission next`.
-    let note = match (&arguments.commit, arguments.note.trim()) {
-        (Some(commit), "") => format!("{COMMIT_NOTE}{}", commit.trim()),
-        (Some(commit), note) => format!("{COMMIT_NOTE}{}: {note}", commit.trim()),
+    let note = match (&commit, arguments.note.trim()) {
+        (Some(commit), "") => format!("{COMMIT_NOTE}{commit}"),
+        (Some(commit), note) => format!("{COMMIT_NOTE}{commit}: {note}"),
         (None, note) => note.to_owned(),
     };
     let note = text("--note", &note)?;
-    let value = match (contract.method, &arguments.commit, &arguments.file) {
+    let value = match (contract.method, commit) {
         (ProofMethod::Landing, ..) => {
             return Err(usage(
                 "the journal itself sees landings: use redlatch land --mission",
             ));
         }
         (ProofMethod::Judgement, ..) => Digest::of(note.as_str().as_bytes()),
-        (_, Some(commit), _) => commit_value(contract, commit)?,
-        (ProofMethod::Command, ..) => return Err(usage("name the tested commit with --commit")),
-        (ProofMethod::Readback, None, Some(file)) => Digest::of(&file::read_file(file)?),
-        (ProofMethod::Readback, ..) if arguments.absent => Digest::of(b""),
-        (ProofMethod::Readback, ..) => {
+        (ProofMethod::Command, Some(commit)) => candidate(contract, &commit)?,
+        (ProofMethod::Command, None) => {
             return Err(usage(
-                "say what the runner will find: --file, --commit or --absent",
+                "name the tested commit with --commit, such as --commit HEAD",
             ));
         }
+        (ProofMethod::Readback, commit) => readback_value(arguments, commit, contract)?,
     };
     let mut used = arguments.used.clone();
     used.push(contract.place.to_string());
@@ -344,6 +375,30 @@ fn claim(arguments: &Claim, contract: &ContractV1) -> Result<ClaimV1, Failure> {
         note,
         used: names("--used", &used)?,
     })
+}
+
+/// What the runner will read. Refuses a claim that contradicts the contract, because no runner can prove it.
+fn readback_value(
+    arguments: &Claim,
+    commit: Option<String>,
+    contract: &ContractV1,
+) -> Result<Digest, Failure> {
+    let content = match (commit, &arguments.file) {
+        (Some(commit), _) => Some(commit.into_bytes()),
+        (None, Some(file)) => Some(file::read_at_most(file, target::FILE_BYTES_MAX)?),
+        (None, None) if arguments.absent => None,
+        (None, None) => return Ok(target::expected_value(contract)),
+    };
+    let expected = &contract.expected;
+    let result = target::result(content.as_deref(), expected);
+    if result != *expected {
+        let cause = format!("the claim says `{result}`, but the contract expects `{expected}`");
+        return Err(hints::because(Refusal::NotProven, &cause).hint(format!(
+            "once the target is as expected, run redlatch mission claim {}",
+            arguments.act.mission.id()
+        )));
+    }
+    Ok(Digest::of(content.as_deref().unwrap_or_default()))
 }
 
 /// What the verifier of the contract will find, if the claim is about a commit.
@@ -419,25 +474,18 @@ async fn submit_once(
     head: u64,
 ) -> Result<u64, Failure> {
     let submitted = client.submit(command).await?;
-    match submitted.accepted() {
-        Ok(Accepted::Mission(_, head)) => Ok(head),
-        Ok(other) => Err(unexpected_answer(&other)),
-        Err(refusal @ (Refusal::StaleHead | Refusal::UnknownMission)) => {
-            let key = IndexKey::Mission(mission, head + 1);
-            let (_, leaf) = client.leaf(&key).await?;
-            match is_recorded(&leaf, command) {
-                true => Ok(head + 1),
-                false => Err(hints::with_hint(
-                    refusal,
-                    hints::of_record(command, refusal),
-                )),
-            }
+    let refusal = match submitted.accepted() {
+        Ok(Accepted::Mission(_, head)) => return Ok(head),
+        Ok(other) => return Err(unexpected_answer(&other)),
+        Err(refusal) => refusal,
+    };
+    if matches!(refusal, Refusal::StaleHead | Refusal::UnknownMission) {
+        let (_, leaf) = client.leaf(&IndexKey::Mission(mission, head + 1)).await?;
+        if is_recorded(&leaf, command) {
+            return Ok(head + 1);
         }
-        Err(refusal) => Err(hints::with_hint(
-            refusal,
-            hints::of_record(command, refusal),
-        )),
     }
+    Err(hints::refused_record(client, mission, command, refusal).await)
 }
 
 /// Whether the leaf records exactly this command.
@@ -463,8 +511,7 @@ pub(crate) async fn check_landing(
     step: Option<u64>,
     resource: ResourceId,
 ) -> Result<(), Failure> {
-    let live = fetch_state(client, mission).await?;
-    let (summary, state) = live.ok_or_else(|| refused(Refusal::UnknownMission))?;
+    let (summary, state) = fetch_live_state(client, mission).await?;
     if let Some(step) = step {
         check_step(mission, &state, step)?;
     }
@@ -520,7 +567,7 @@ mod tests {
             method,
             place: "demo".parse().expect("a name"),
             target: Text::lossy("make test"),
-            expected: Text::default(),
+            expected: Text::lossy(target::ABSENT),
             verifiers: Vec::new(),
         }
     }
@@ -557,7 +604,6 @@ mod tests {
         for (options, contract) in [
             (claim_options(None, false), &command),
             (claim_options(Some("1a"), false), &command),
-            (claim_options(None, false), &readback),
             (claim_options(None, false), &contract(ProofMethod::Landing)),
         ] {
             let failure = claim(&options, contract).expect_err("incomplete");

@@ -13,14 +13,17 @@ use clap::Args;
 use redlatch_link::exit::Failure;
 use redlatch_link::nodes::Submitted;
 use redlatch_types::event::Reply;
-use redlatch_types::records::{BriefV1, ContractV1, MissionActV1, ReadinessV1, StepPhase};
+use redlatch_types::records::{
+    ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, MissionActV1, MissionCommandV1,
+    ProofMethod, ReadinessV1, StepPhase,
+};
 use redlatch_types::{EventId, MissionNumber, Name, Refusal, SubjectId};
 
 use super::brief::{self, Caller, runners, url_host, usage};
-use super::facts::{fetch_brief, fetch_live, fetch_state};
-use super::{Attempt, accepted, hints, parse_number, print_changed, print_result};
+use super::facts::{fetch_brief, fetch_live, fetch_live_state};
+use super::{Attempt, accepted, limits, parse_number, print_changed, print_result};
 use crate::approve::authenticator;
-use crate::client::{Client, refused};
+use crate::client::Client;
 use crate::in_force::InForce;
 use crate::output::note;
 use crate::{Common, Done};
@@ -114,16 +117,20 @@ fn note_next(client: &Client, brief: &BriefV1, mission: MissionNumber, common: &
 /// Sends the brief under the next number.
 async fn draft(attempt: &Attempt<'_>, brief: &BriefV1) -> Result<Submitted, Failure> {
     let client = attempt.client;
-    let next = MissionNumber(fetch_live(client, None).await?.last).next();
     let act = MissionActV1::New(Box::new(brief.clone()));
-    let submitted = attempt.send(&attempt.request, next, 0, |_| act.clone());
-    let submitted = submitted.await?;
-    match &submitted.reply {
-        Reply::Refused(refusal) => {
-            let caller = &attempt.signer.subject.subject_id;
-            Err(hints::refused_act(client, caller, next, &act, *refusal).await)
+    let mut next = MissionNumber(fetch_live(client, None).await?.last).next();
+    loop {
+        let submitted = attempt.send(&attempt.request, next, 0, |_| act.clone());
+        let submitted = submitted.await?;
+        if submitted.reply == Reply::Refused(Refusal::StaleHead) {
+            let free = MissionNumber(fetch_live(client, None).await?.last).next();
+            // Another proposal has taken the number meanwhile.
+            if free > next {
+                next = free;
+                continue;
+            }
         }
-        _ => Ok(submitted),
+        return attempt.unless_refused(submitted, next, &act).await;
     }
 }
 
@@ -134,17 +141,16 @@ async fn renew(
     brief: &BriefV1,
     readiness: &ReadinessV1,
 ) -> Result<Submitted, Failure> {
-    let live = fetch_state(attempt.client, mission).await?;
-    let (_, state) = live.ok_or_else(|| refused(Refusal::UnknownMission))?;
+    let (_, state) = fetch_live_state(attempt.client, mission).await?;
     if brief.digest() != state.scope.scope_digest {
         let proposed = fetch_brief(attempt.client, mission).await?;
         check_same_scope(mission, &proposed, brief)?;
     }
     check_readiness(readiness, state.budget)?;
     let ready = |now| ready(readiness, now);
-    attempt
-        .send(&attempt.request, mission, state.head, ready)
-        .await
+    let submitted = attempt.send(&attempt.request, mission, state.head, ready);
+    let (submitted, act) = (submitted.await?, ready(0));
+    attempt.unless_refused(submitted, mission, &act).await
 }
 
 /// The act that stores a readiness record. The expiry in the record counts from 0.
@@ -204,20 +210,79 @@ fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> 
             "readiness.cost is {cost}, but the budget is only {budget}"
         )));
     }
-    Ok(())
+    limits::check_command(&MissionCommandV1 {
+        mission: MissionNumber(u64::MAX),
+        head: u64::MAX,
+        act: ready(readiness, u64::MAX),
+    })
+}
+
+/// Refuses a contract that no enrolled party can prove while `agent` does the work.
+///
+/// # Errors
+/// [`Failure`] that names the missing party.
+pub(super) fn check_provers(
+    contract: &ContractV1,
+    agent: &SubjectId,
+    contacts: &[SubjectId],
+    rules: &InForce,
+) -> Result<(), Failure> {
+    let place = &contract.place;
+    let runners = runners(place, &rules.subjects);
+    if let Some(other) = contract.verifiers.iter().find(|it| !runners.contains(it)) {
+        let text = format!("verifiers: {other} is no enrolled runner for {place}");
+        return Err(usage(&text).hint("redlatch governance lists the runners"));
+    }
+    let enrolled = rules
+        .subjects
+        .iter()
+        .filter(|it| it.revoked_at_optional.is_none());
+    let serves_place = |kind| {
+        let mut subjects = enrolled.clone();
+        subjects.any(|it| it.actor_kind == kind && it.scopes.contains(place))
+    };
+    let person = |id: &SubjectId| {
+        let subject = enrolled.clone().find(|it| it.subject_id == *id);
+        subject.map_or(id, ClientIdentityV1::person).clone()
+    };
+    let keys = rules.human_keys.iter().filter(|it| rules.is_usable(it));
+    let founders = keys.filter(|it| it.scopes.contains(&ActionClass::Land));
+    let contacts = contacts
+        .iter()
+        .filter(|_| contract.phase == StepPhase::Acceptance);
+    let mut judges = founders.map(|it| &it.subject_id).chain(contacts);
+    let owner = person(agent);
+    let text = match contract.method {
+        ProofMethod::Landing if !serves_place(ActorKind::Gate) => {
+            format!("no gate is enrolled for {place}, so nothing can land there")
+        }
+        ProofMethod::Command if !serves_place(ActorKind::Runner) => {
+            format!("no runner is enrolled for {place}, so no command can run there")
+        }
+        ProofMethod::Command | ProofMethod::Readback
+            if contract.verifiers.iter().all(|it| person(it) == owner) =>
+        {
+            format!(
+                "every verifier acts for {owner}, as the agent does, so no verifier may prove its work"
+            )
+        }
+        ProofMethod::Judgement if judges.all(|it| *it == owner) => {
+            format!("no person other than {owner} may judge, and {owner} does the work")
+        }
+        _ => return Ok(()),
+    };
+    Err(usage(&text).hint(
+        "correct the step, or enrol the missing party: redlatch governance lists the subjects",
+    ))
 }
 
 /// Refuses verifiers and contacts that could never act, and warns of places that are probably misspelt.
 fn check_parties(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
-    for step in &brief.steps {
-        let runners = runners(&step.place, &rules.subjects);
-        if let Some(other) = step.verifiers.iter().find(|it| !runners.contains(it)) {
-            let text = format!(
-                "verifiers: {other} is no enrolled runner for {}",
-                step.place
-            );
-            return Err(usage(&text).hint("redlatch governance lists the runners"));
-        }
+    for (step, number) in brief.steps.iter().zip(1..) {
+        check_provers(step, &brief.agent, &brief.contacts, rules).map_err(|failure| Failure {
+            text: format!("step {number}: {}", failure.text),
+            ..failure
+        })?;
     }
     let has_key = |person: &SubjectId| {
         let mut keys = rules.human_keys.iter();
@@ -249,7 +314,7 @@ fn unknown_places<'a>(brief: &'a BriefV1, rules: &InForce) -> Vec<&'a Name> {
 #[cfg(test)]
 mod tests {
     use redlatch_link::exit::ExitCode;
-    use redlatch_types::records::{LongText, ProofMethod, Text};
+    use redlatch_types::records::{LongText, Text};
 
     use super::*;
     use crate::in_force::tests::of_new_organism;
@@ -304,6 +369,31 @@ mod tests {
         brief.steps[0].verifiers = vec![name("agent")];
         let failure = check_parties(&brief, &rules).expect_err("no runner");
         assert!(failure.text.contains("verifiers: agent"), "{failure}");
+    }
+
+    #[test]
+    fn refuses_a_step_that_no_party_can_prove() {
+        let mut rules = of_new_organism();
+        rules
+            .human_keys
+            .retain(|it| it.subject_id.as_str() == "deputy");
+        for subject in &mut rules.subjects {
+            subject.person_optional = Some(name("deputy"));
+        }
+        for (method, cause) in [
+            (ProofMethod::Landing, "no gate is enrolled for example.org"),
+            (
+                ProofMethod::Command,
+                "no runner is enrolled for example.org",
+            ),
+            (ProofMethod::Readback, "every verifier acts for deputy"),
+            (ProofMethod::Judgement, "no person other than deputy"),
+        ] {
+            let mut brief = brief();
+            brief.steps[0].method = method;
+            let failure = check_parties(&brief, &rules).expect_err(cause);
+            assert!(failure.text.contains(cause), "{failure}");
+        }
     }
 
     #[test]

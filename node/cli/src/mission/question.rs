@@ -14,7 +14,8 @@ use redlatch_types::{Digest, Refusal};
 
 use super::brief::usage;
 use super::facts::MissionFacts;
-use super::{hints, submit_once};
+use super::hints::{self, join};
+use super::submit_once;
 use crate::client::{Client, refused};
 use crate::output;
 
@@ -153,11 +154,6 @@ impl Reading {
     }
 }
 
-fn join<T: ToString>(names: &[T]) -> String {
-    let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-    names.join(", ")
-}
-
 /// The branch in which the mission works now. `None` if it works on a step.
 pub(crate) fn current_branch(mission: &MissionFacts) -> Option<u64> {
     mission.state.path.last()?.branch
@@ -194,14 +190,16 @@ pub(crate) fn unsigned_answer(
     if needs_reason(&decision) && reason.as_str().trim().is_empty() {
         return Err(usage("the reason is missing: say why you decide so"));
     }
-    let is_unready = decision == MissionDecision::Confirm && mission.state.lacks_readiness();
+    let (summary, state) = (&mission.summary, &mission.state);
+    let has_expired = summary.next == "ready" && summary.queue == 0 && state.readiness.is_some();
+    let refusal = match decision {
+        MissionDecision::Confirm if state.lacks_readiness() => Refusal::NotProven,
+        MissionDecision::Confirm if has_expired => Refusal::Expired,
+        _ => Refusal::WrongState,
+    };
     let not_asked = || {
-        let position = hints::position(&mission.summary, &mission.state);
-        let refusal = match is_unready {
-            true => Refusal::NotProven,
-            false => Refusal::WrongState,
-        };
-        refused(refusal).hint(position)
+        let hint = hints::of_state(refusal, summary, state);
+        refused(refusal).hint(hint.unwrap_or_default())
     };
     if !is_asked(mission, &decision) {
         return Err(not_asked());
@@ -223,7 +221,9 @@ fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
     let contract = state.current_contract();
     let is_judged = contract.is_some_and(|it| it.method == ProofMethod::Judgement);
     match decision {
-        MissionDecision::Confirm => !is_open,
+        MissionDecision::Confirm => {
+            !is_open && !matches!(mission.summary.next.as_str(), "ready" | "wait")
+        }
         MissionDecision::Approve => is_judged,
         MissionDecision::Decline => is_judged || !is_open,
         // The person reads only about the current branch.
@@ -353,6 +353,17 @@ pub(super) mod tests {
             assert_eq!(failure.code, ExitCode::Refused);
             let hint = failure.hint.unwrap_or_default();
             assert!(hint.contains("m7 is at step 1"), "{hint}");
+        }
+    }
+
+    #[test]
+    fn a_person_is_not_asked_to_confirm_in_vain() {
+        for (next, cause) in [("ready", "--renew m7"), ("wait", "waits for the slot")] {
+            let mut mission = mission(false);
+            mission.summary.next = next.to_owned();
+            let answer = unsigned_answer(&mission, MissionDecision::Confirm, Text::default());
+            let failure = answer.expect_err(next);
+            assert!(failure.to_string().contains(cause), "{failure}");
         }
     }
 

@@ -10,20 +10,21 @@ use redlatch_types::records::{
     ActionClass, BriefV1, ClientIdentityV1, ContractV1, MissionActV1, MissionBasis, MissionChange,
     MissionEventV1, OpenBranchV1, ProofMethod, RunnerEvidence, StepPhase,
 };
-use redlatch_types::{Digest, MissionNumber, Name, Refusal, SubjectId};
+use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
 
 use super::brief::url_host;
 use super::facts::{
     MissionFacts, act, branch_contract, claimed_commit, fetch_brief, fetch_events, fetch_goal,
-    fetch_live, first_state,
+    fetch_live, first_state, seen,
 };
+use super::hints;
 use super::history::{BranchState, History, last_no};
 use super::question::current_branch;
 use crate::answer::{
     Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, NextStep,
 };
 use crate::approve::authenticator;
-use crate::client::{Client, refused};
+use crate::client::Client;
 use crate::in_force::InForce;
 use crate::{Common, Done, output};
 
@@ -217,7 +218,9 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>) -> O
                 "redlatch land --mission {id}{step} --repo URL --ref {target} --commit COMMIT --evidence RECEIPT"
             )
         }
-        "claim" => format!("{mission} {}", contract.map_or("", claim_options)),
+        "claim" => format!("{mission} {}", contract.map_or("", claim_options))
+            .trim_end()
+            .to_owned(),
         "verify" => {
             let options = contract.map_or("", runner_options);
             let claim = facts.claim();
@@ -242,8 +245,7 @@ fn claim_options(contract: &ContractV1) -> &'static str {
         ProofMethod::Command => "--commit COMMIT",
         ProofMethod::Judgement => "--note TEXT",
         _ if contract.expected.as_str() == "absent" => "--absent",
-        _ if contract.target.as_str().starts_with("refs/") => "--commit COMMIT",
-        _ => "--file FILE",
+        _ => "",
     }
 }
 
@@ -388,11 +390,11 @@ fn proof(contract: &MissionContract) -> String {
 /// Prints a mission with its steps, branches and events. The mission may have ended.
 pub(super) async fn show(client: &Client, number: MissionNumber, common: &Common) -> Done {
     let listed = fetch_live(client, Some(number)).await?;
-    let recorded = listed.recorded;
+    let (recorded, last) = (listed.recorded, MissionNumber(listed.last));
     let live = first_state(listed)?;
     let events = fetch_events(client, number).await?;
     if events.is_empty() {
-        return Err(refused(Refusal::UnknownMission));
+        return Err(hints::not_live(number, last));
     }
     let brief = fetch_brief(client, number).await?;
     let rules = client.in_force().await?;
@@ -501,6 +503,7 @@ fn author(event: &MissionEventV1, rules: &InForce) -> String {
 fn event(event: &MissionEventV1, rules: &InForce) -> MissionEvent {
     let note = match (&event.basis, &event.change) {
         (MissionBasis::Answer(answer), _) => answer.reason.to_string(),
+        (MissionBasis::Reading(reading), _) => seen(reading).unwrap_or_default(),
         (_, MissionChange::Landed(intent) | MissionChange::ProofVoided(intent)) => {
             format!("intent {intent}")
         }
@@ -729,8 +732,8 @@ mod tests {
         };
         let read = ProofMethod::Readback;
         assert_eq!(option(read, "token", "absent"), "--absent");
-        assert_eq!(option(read, "refs/heads/main", "1a"), "--commit COMMIT");
-        assert_eq!(option(read, "docs/a.md", "2.0"), "--file FILE");
+        assert_eq!(option(read, "refs/heads/main", "1a"), "");
+        assert_eq!(option(read, "docs/a.md", "2.0"), "");
         assert_eq!(option(ProofMethod::Judgement, "a", "yes"), "--note TEXT");
     }
 

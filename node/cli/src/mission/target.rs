@@ -3,87 +3,121 @@
 //! An agent chose the target. So the runner's configuration names the hosts and the folder that missions may read, or
 //! the person who starts the runner does. There is no default. Redirects are not followed.
 
-use std::fs::Metadata;
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use http::StatusCode;
 use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::transport::{ExternalConnector, HttpService};
-use redlatch_link::{file, world};
+use redlatch_link::transport::{ExternalConnector, HttpError, HttpService};
+use redlatch_link::{config, file, world};
+use redlatch_types::Digest;
 use redlatch_types::records::{ContractV1, Text};
+use serde::{Deserialize, Serialize};
 
 use super::brief::{url_host, usage};
-use crate::git::Git;
+use super::{form, repository};
+use crate::escape;
 
 /// Time limit for a URL.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a file.
-const FILE_BYTES_MAX: u64 = 64 << 20;
+pub(super) const FILE_BYTES_MAX: u64 = 64 << 20;
 /// The expected value if the target must not exist, and the result if it does not.
-const ABSENT: &str = "absent";
+pub(super) const ABSENT: &str = "absent";
 /// The result if the target exists although it must not.
 const PRESENT: &str = "present";
 
 const FOLDER_HINT: &str =
     "name the folder that missions may read: `missions.folder` in the configuration, or --folder";
+/// The way out if no runner can prove a step of a mission.
+const REPLACE_HINT: &str = "a step cannot change, so propose a mission that supersedes this one";
+
+/// What `redlatch mission verify` may read. An agent chooses the target, so there is no default.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct MissionSources {
+    /// Hosts from which missions may read URLs, on any port.
+    pub(crate) hosts: Vec<String>,
+    /// Folder below which missions may read files. If empty, they read none.
+    pub(crate) folder: PathBuf,
+    /// URLs below which the server shows everything without a login. Only there does a 404 mean absent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) public: Vec<String>,
+    /// Path or URL of each repository, by its name in grants.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) repositories: BTreeMap<String, RepositoryAddress>,
+}
+
+impl MissionSources {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == MissionSources::default()
+    }
+}
+
+/// Path or URL of a repository.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(transparent)]
+pub(crate) struct RepositoryAddress(
+    #[serde(deserialize_with = "config::path_or_url")] pub(super) String,
+);
 
 /// Where a runner may read.
 pub(super) struct Sources<'a> {
-    /// Path or URL of the repository.
-    pub(super) repo: &'a str,
-    /// URLs are read only from these hosts.
-    pub(super) hosts: &'a [String],
-    /// Files are read only below this folder. `None` if the runner may read no files.
-    pub(super) folder: Option<&'a Path>,
-    /// Authorities that may have certified the host of a URL.
-    pub(super) authority: &'a Path,
+    /// The runner's configuration, with the additions of its options.
+    pub(super) allowed: MissionSources,
+    /// Path or URL of the repository, if an option names one.
+    pub(super) repo: Option<&'a str>,
+    /// The only authorities that may have certified the host of a URL. `None` means those of the system.
+    pub(super) authority: Option<&'a Path>,
+    /// Id of the runner's organism.
+    pub(super) organism: String,
 }
 
-/// The content of the contract's target. `None` if the target does not exist.
+/// What a runner saw.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Seen {
+    /// `None` if the target does not exist.
+    pub(super) content: Option<Vec<u8>>,
+    /// Where the runner looked, for the record.
+    pub(super) source: String,
+}
+
+/// Reads the contract's target.
 ///
 /// # Errors
 /// [`Failure`] if the target may not be read, or cannot be read now.
-pub(super) async fn read(
-    contract: &ContractV1,
-    sources: &Sources<'_>,
-) -> Result<Option<Vec<u8>>, Failure> {
+pub(super) async fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
     let target = contract.target.as_str();
-    check_form(target)?;
-    if let Some(host) = url_host(target) {
-        if host != contract.place.as_str() {
-            let text = format!(
-                "{target} is not on {}, which the contract names",
-                contract.place
-            );
-            return Err(Failure::new(ExitCode::Refused, text));
-        }
-        check_listed(&host, sources.hosts)?;
-        return fetch(target, sources.authority).await;
+    let host = url_host(target);
+    let place = contract.place.as_str();
+    if host.as_ref().is_some_and(|it| it != place) {
+        let text = format!("{target} is not on {place}, which the contract names");
+        return Err(Failure::new(ExitCode::Refused, text).hint(REPLACE_HINT));
+    }
+    // The agent may have used an earlier build, or another client.
+    form::check_readback(contract).map_err(|failure| {
+        let fault = failure.hint.clone().unwrap_or_default();
+        failure.hint(format!("{REPLACE_HINT}: {fault}"))
+    })?;
+    if let Some(host) = host {
+        check_listed(&host, &sources.allowed.hosts)?;
+        return fetch(contract, sources).await;
     }
     if target.starts_with("refs/") {
-        return read_ref(target, sources.repo);
+        return repository::read(contract, sources);
     }
-    let folder = sources.folder.ok_or_else(|| {
+    let folder = &sources.allowed.folder;
+    if folder.as_os_str().is_empty() {
+        let target = escape::value(target);
         let text = format!("{target} is a file, and this runner may read no files");
-        Failure::new(ExitCode::Refused, text).hint(FOLDER_HINT)
-    })?;
-    read_file(target, folder)
-}
-
-/// Refuses a target that people would understand in another way than a runner. The runner would look for a file of exactly
-/// this name, and report that it is absent.
-///
-/// # Errors
-/// [`Failure`] for other URLs than those of the web, and for what a shell would expand.
-pub(super) fn check_form(target: &str) -> Result<(), Failure> {
-    let is_expanded = target.starts_with('~') || target.contains(['$', '*', '?']);
-    if url_host(target).is_none() && (is_expanded || target.contains(":/")) {
-        let failure = usage(&format!("a runner cannot read {target}"));
-        return Err(failure.hint("name an http or https URL, a ref, or the plain path of one file"));
+        return Err(Failure::new(ExitCode::Refused, text).hint(FOLDER_HINT));
     }
-    Ok(())
+    let content = read_file(target, folder)?;
+    let folder = folder.canonicalize().unwrap_or_else(|_| folder.clone());
+    let source = format!("the file {}", folder.join(target).display());
+    Ok(Seen { content, source })
 }
 
 /// Refuses a host that neither the runner's configuration nor its options list.
@@ -97,49 +131,107 @@ fn check_listed(host: &str, hosts: &[String]) -> Result<(), Failure> {
     )))
 }
 
-async fn fetch(url: &str, authority: &Path) -> Result<Option<Vec<u8>>, Failure> {
+async fn fetch(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
+    let url = contract.target.as_str();
     let service = if url.starts_with("http://") {
         HttpService::local(url).map_err(|error| usage(&error))?
     } else {
         let parsed = HttpService::parse_url(url).map_err(|error| usage(&error))?;
-        HttpService::new(parsed, ExternalConnector::new(authority, None, "http/1.1")?)
+        let connector = match sources.authority {
+            Some(authority) => ExternalConnector::new(authority, None, "http/1.1")?,
+            None => ExternalConnector::with_system_roots(None)?,
+        };
+        HttpService::new(parsed, connector).through_system_proxy()
     };
-    let unavailable = |text: String| Failure::new(ExitCode::Unavailable, text);
     let answer = world::timeout(FETCH_TIMEOUT, service.get()).await;
-    let answer = answer.map_err(|_| unavailable(format!("{url} did not answer in time")))?;
-    let answer = answer.map_err(|error| unavailable(format!("{url} {error}")))?;
-    match answer.status() {
-        StatusCode::OK => Ok(Some(answer.into_body())),
-        StatusCode::NOT_FOUND | StatusCode::GONE => Ok(None),
-        status if status.is_redirection() => {
-            let text = format!("{url} redirects ({status}), and redirects are not followed");
-            Err(Failure::new(ExitCode::Refused, text))
+    let late = || HttpError::NoAnswer(format!("{} s have passed", FETCH_TIMEOUT.as_secs()));
+    let answer = answer.unwrap_or_else(|_| Err(late()));
+    let answer = answer.map_err(|error| unanswered(url, &error))?;
+    let status = answer.status();
+    let content = match status {
+        StatusCode::OK => Some(answer.into_body()),
+        StatusCode::GONE => None,
+        StatusCode::NOT_FOUND => {
+            if contract.expected.as_str() == ABSENT {
+                check_public(url, &sources.allowed.public)?;
+            }
+            None
         }
-        status => Err(unavailable(format!("{url} answered {status}"))),
-    }
+        status => return Err(unusable(url, status)),
+    };
+    let source = format!("{url}, which answered {status} without a login");
+    Ok(Seen { content, source })
 }
 
-/// The object id to which a ref points, as text.
-fn read_ref(reference: &str, repo: &str) -> Result<Option<Vec<u8>>, Failure> {
-    let git = Git::in_folder(Path::new(".")).for_remote();
-    let listed = git.run(&["ls-remote", "--end-of-options", repo, reference])?;
-    let listed = String::from_utf8_lossy(&listed);
-    let mut refs = listed.lines().filter_map(|line| line.split_once('\t'));
-    let found = refs.find(|(_, name)| *name == reference);
-    Ok(found.map(|(id, _)| id.as_bytes().to_vec()))
+/// Refuses a 404 that may only mean that the runner has no login. Forges answer so for everything private.
+fn check_public(url: &str, public: &[String]) -> Result<(), Failure> {
+    let covers = |prefix: &String| {
+        let rest = url.strip_prefix(prefix.trim_end_matches('/'));
+        let is_below = rest.is_some_and(|it| it.is_empty() || it.starts_with('/'));
+        is_below && url_host(prefix).is_some()
+    };
+    if public.iter().any(covers) {
+        return Ok(());
+    }
+    let text = format!("{url} answered 404, but a server may also answer so for want of a login");
+    Err(Failure::new(ExitCode::Refused, text).hint(
+        "if the server shows everything below a URL without a login, name that URL in `missions.public` in the \
+         configuration, or with --public",
+    ))
+}
+
+fn unanswered(url: &str, error: &HttpError) -> Failure {
+    let (code, hint) = match error {
+        HttpError::TooLarge { .. } => (
+            ExitCode::Refused,
+            format!("{REPLACE_HINT}: read a smaller page, or check this one with a command"),
+        ),
+        HttpError::Untrusted(_) => (
+            ExitCode::Refused,
+            "if a private authority has certified the host, name its PEM file with --authority".to_owned(),
+        ),
+        HttpError::Unreached(_) | HttpError::NoAnswer(_) => (
+            ExitCode::Unavailable,
+            "check that the server runs, and HTTPS_PROXY if this host needs a proxy; then run the command again"
+                .to_owned(),
+        ),
+    };
+    Failure::new(code, format!("{url} {error}")).hint(hint)
+}
+
+/// The failure for a status that shows neither the content nor its absence.
+fn unusable(url: &str, status: StatusCode) -> Failure {
+    let text = format!("{url} answered {status}");
+    let refused = |text, advice| {
+        Failure::new(ExitCode::Refused, text).hint(format!("{REPLACE_HINT}: {advice}"))
+    };
+    match status.as_u16() {
+        408 | 425 | 429 | 500 | 502..=504 | 520..=530 => {
+            Failure::new(ExitCode::Unavailable, text).hint("run the command again later")
+        }
+        300..=399 => refused(
+            format!("{url} redirects ({status}), and redirects are not followed"),
+            "name the URL to which it redirects",
+        ),
+        401 | 403 | 407 => refused(
+            text + ", and a runner has no login",
+            "check the page with a command, which gets a token by --pass-env",
+        ),
+        _ => refused(text, "name a URL that answers 200"),
+    }
 }
 
 fn read_file(target: &str, folder: &Path) -> Result<Option<Vec<u8>>, Failure> {
     let Some(path) = below(target, folder)? else {
         return Ok(None);
     };
-    let is_readable = |it: Metadata| it.is_file() && it.len() <= FILE_BYTES_MAX;
-    if !path.metadata().is_ok_and(is_readable) {
-        let most = FILE_BYTES_MAX >> 20;
-        let text = format!("{target} is not a regular file of at most {most} MiB");
+    if !path.is_file() {
+        let text = format!("{} exists, and is not a regular file", path.display());
         return Err(Failure::new(ExitCode::Refused, text));
     }
-    Ok(Some(file::read_file(&path)?))
+    let too_large = |failure: Failure| Failure::new(ExitCode::Refused, failure.text);
+    super::limits::check_file(&path, FILE_BYTES_MAX).map_err(too_large)?;
+    Ok(Some(file::read_at_most(&path, FILE_BYTES_MAX)?))
 }
 
 /// The real path of a file in the folder. `None` if there is no such file.
@@ -153,10 +245,8 @@ fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
         }
     };
     let Some(root) = real(folder)? else {
-        return Err(usage(&format!(
-            "the folder {} does not exist",
-            folder.display()
-        )));
+        let text = format!("the folder {} does not exist", folder.display());
+        return Err(usage(&text).hint(FOLDER_HINT));
     };
     let path = root.join(target);
     let found = real(&path)?;
@@ -192,6 +282,14 @@ pub(super) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
     Text::lossy(lines.find(|line| !line.is_empty()).unwrap_or_default())
 }
 
+/// The value of a claim that says only what the contract expects. The rest of the content may change.
+pub(super) fn expected_value(contract: &ContractV1) -> Digest {
+    match contract.expected.as_str() {
+        ABSENT => Digest::of(b""),
+        line => Digest::of(line.as_bytes()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use redlatch_types::records::{ProofMethod, StepPhase};
@@ -201,7 +299,8 @@ mod tests {
     use super::*;
 
     /// Starts a server on this machine that gives one answer. Returns its URL.
-    async fn server(answer: &'static str) -> String {
+    async fn server(answer: &str) -> String {
+        let answer = answer.to_owned();
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("bound").port();
         tokio::spawn(async move {
@@ -211,7 +310,8 @@ mod tests {
                 let read = stream.read_buf(&mut request).await.expect("a request");
                 assert_ne!(read, 0, "the request is cut off");
             }
-            stream.write_all(answer.as_bytes()).await.expect("sent");
+            // The caller closes the connection early if the answer is too large.
+            let _ = stream.write_all(answer.as_bytes()).await;
         });
         format!("http://127.0.0.1:{port}/version")
     }
@@ -222,21 +322,34 @@ mod tests {
         target: &str,
         place: &str,
     ) -> Result<Option<Vec<u8>>, Failure> {
-        let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
+        let allowed = MissionSources {
+            hosts: hosts.iter().map(ToString::to_string).collect(),
+            ..MissionSources::default()
+        };
+        let seen = read_as(allowed, target, place, "2.0").await;
+        seen.map(|it| it.content)
+    }
+
+    async fn read_as(
+        allowed: MissionSources,
+        target: &str,
+        place: &str,
+        expected: &str,
+    ) -> Result<Seen, Failure> {
         let contract = ContractV1 {
             phase: StepPhase::Work,
             claim: Text::lossy("it is released"),
             method: ProofMethod::Readback,
             place: place.parse().expect("a name"),
             target: Text::lossy(target),
-            expected: Text::lossy("2.0"),
+            expected: Text::lossy(expected),
             verifiers: Vec::new(),
         };
         let sources = Sources {
-            repo: ".",
-            hosts: &hosts,
-            folder: None,
-            authority: Path::new("unused.pem"),
+            allowed,
+            repo: None,
+            authority: None,
+            organism: String::new(),
         };
         read(&contract, &sources).await
     }
@@ -299,6 +412,48 @@ mod tests {
         assert!(refused.text.contains("redirects"), "{refused}");
     }
 
+    #[tokio::test]
+    async fn a_404_proves_absence_only_below_a_public_url() {
+        let read = async |status: &str, public: fn(&str) -> String| {
+            let url = server(&format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n")).await;
+            let allowed = MissionSources {
+                hosts: vec!["127.0.0.1".to_owned()],
+                public: vec![public(&url)],
+                ..MissionSources::default()
+            };
+            read_as(allowed, &url, "127.0.0.1", ABSENT).await
+        };
+        let others: [fn(&str) -> String; 2] = [|_| String::new(), |it| it.replace("sion", "")];
+        for other in others {
+            let refused = read("404 Not Found", other).await.expect_err("not public");
+            assert_eq!(refused.code, ExitCode::Refused, "{refused}");
+            assert!(refused.to_string().contains("--public"), "{refused}");
+        }
+        let seen = read("404 Not Found", |it| it.replace("version", "")).await;
+        let seen = seen.expect("public");
+        assert_eq!(seen.content, None);
+        assert!(seen.source.ends_with("404 Not Found without a login"));
+        let gone = read("410 Gone", |_| String::new()).await;
+        assert_eq!(gone.map(|it| it.content), Ok(None));
+    }
+
+    #[tokio::test]
+    async fn only_what_a_retry_can_cure_is_unavailable() {
+        for (status, bytes, code, cause) in [
+            ("200 OK", 70_000, ExitCode::Refused, "smaller page"),
+            ("403 Forbidden", 0, ExitCode::Refused, "no login"),
+            ("400 Bad Request", 0, ExitCode::Refused, "400"),
+            ("429 Too Many Requests", 0, ExitCode::Unavailable, "again"),
+            ("503 Service Unavailable", 0, ExitCode::Unavailable, "again"),
+        ] {
+            let head = format!("HTTP/1.1 {status}\r\ncontent-length: {bytes}\r\n\r\n");
+            let url = server(&(head + &"a".repeat(bytes))).await;
+            let failure = read_url(&url, "127.0.0.1").await.expect_err(status);
+            assert_eq!(failure.code, code, "{failure}");
+            assert!(failure.to_string().contains(cause), "{failure}");
+        }
+    }
+
     #[test]
     fn reports_the_expected_line_or_else_the_first_one() {
         let found = |content: Option<&str>, expected| {
@@ -322,8 +477,18 @@ mod tests {
             "$HOME/token",
             "*.lock",
             "refs/heads/*",
+            "refs/heads/tmp/",
+            "refs/head/main",
+            "origin/main",
+            "localhost:8443/token",
+            "example.org/token",
+            "127.0.0.1/token",
+            "sub\\token",
+            "./{token,key}",
+            "token key",
         ] {
-            let failure = read_from(&[], target, "demo").await.expect_err(target);
+            let failure = read_as(MissionSources::default(), target, "demo", ABSENT).await;
+            let failure = failure.expect_err(target);
             assert_eq!(failure.text, format!("a runner cannot read {target}"));
         }
     }

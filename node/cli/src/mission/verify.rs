@@ -8,34 +8,35 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::exit::Failure;
 use redlatch_link::world;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ContractV1, GateVerdict, MissionReadingV1, ProofMethod, ReadbackV1, RunnerEvidence, Text,
+    ContractV1, MissionReadingV1, ProofMethod, ReadbackV1, RunnerEvidence, Text,
 };
 use redlatch_types::{Digest, Envelope, MissionNumber, Name, Refusal};
 
 use super::brief::usage;
-use super::facts::{MissionFacts, fetch_head};
+use super::facts::{MissionFacts, claimed_commit, fetch_head};
 use super::question::current_branch;
-use super::target::{self, Sources};
+use super::target::{self, Seen, Sources};
 use super::{candidate, hints, parse_number, print_result, submit_once};
-use crate::attest::{self, Attest};
-use crate::client::{Client, MissionSources, Signer, refused};
+use crate::attest::{self, Attest, source};
+use crate::client::{Client, Signer, refused};
 use crate::output::note;
-use crate::{Common, Done, output};
+use crate::{Common, Done, escape, output};
 
 #[derive(Args)]
 pub(crate) struct Verify {
     /// The mission, such as m7.
     #[arg(value_parser = parse_number)]
     mission: MissionNumber,
-    /// Path or URL of the repository with the claimed commit or the ref.
-    #[arg(long, value_name = "URL_OR_PATH", default_value = ".")]
-    repo: String,
-    /// Full id of the claimed commit, if a command must pass on it.
-    #[arg(long, value_name = "ID")]
+    /// Path or URL of the repository with the claimed commit or the ref. Default: the one in `missions.repositories` of
+    /// the configuration, or else the current folder.
+    #[arg(long, value_name = "URL_OR_PATH")]
+    repo: Option<String>,
+    /// The commit on which a command must pass: its full id, or a name such as HEAD. Default: the claimed one.
+    #[arg(long, value_name = "COMMIT")]
     commit: Option<String>,
     /// File for the full output of the command. Default: mission-M.log in the current folder.
     #[arg(long, value_name = "FILE")]
@@ -53,13 +54,13 @@ pub(crate) struct Verify {
     /// Folder below which missions may read files. Default: `missions.folder` of the configuration.
     #[arg(long, value_name = "PATH")]
     folder: Option<PathBuf>,
-    /// PEM file with the authorities that may have certified the host of a URL.
-    #[arg(
-        long,
-        value_name = "PEM",
-        default_value = "/etc/ssl/certs/ca-certificates.crt"
-    )]
-    authority: PathBuf,
+    /// URL below which the server shows everything without a login, so that a 404 means absent; may be repeated. Adds
+    /// to `missions.public` of the configuration.
+    #[arg(long, value_name = "URL")]
+    public: Vec<String>,
+    /// PEM file with the only authorities that may have certified the host of a URL. Default: those of the system.
+    #[arg(long, value_name = "PEM")]
+    authority: Option<PathBuf>,
 }
 
 pub(super) async fn run(arguments: &Verify, common: &Common) -> Done {
@@ -68,33 +69,16 @@ pub(super) async fn run(arguments: &Verify, common: &Common) -> Done {
     let signer = client.signer_by_genesis().await?;
     let facts = MissionFacts::fetch(&client, mission).await?;
     let contract = facts.proven_contract(&client).await?;
-    let contract = contract.ok_or_else(|| {
-        let position = hints::position(&facts.summary, &facts.state);
-        refused(Refusal::WrongState).hint(position)
-    })?;
-    let position = facts.state.path.last();
-    let claimed = position.and_then(|it| it.claim.as_ref());
-    let claimed = claimed.ok_or_else(|| {
-        refused(Refusal::NotProven).hint("the agent has to claim first: redlatch mission claim")
-    })?;
-    let evidence = match contract.method {
-        ProofMethod::Command => {
-            check_claimed(arguments, &contract, &claimed.value)?;
-            let receipt = check_command(arguments, &facts, &contract, &client, &signer).await?;
-            RunnerEvidence::Receipt(receipt)
-        }
-        ProofMethod::Readback => {
-            let configured = client.mission_sources();
-            let record = read_back(arguments, configured, &facts, &contract).await?;
-            note(&format!(
-                "read from {}: {}",
-                record.resolved_target, record.result
-            ));
-            RunnerEvidence::Readback(signer.seal(client.rosters().scope(), &record))
-        }
-        method @ (ProofMethod::Landing | ProofMethod::Judgement) => {
-            return Err(usage(&format!("no runner verifies a {method}")));
-        }
+    let (contract, claimed) = to_verify(&facts, contract, &signer)?;
+    let evidence = if contract.method == ProofMethod::Command {
+        let receipt = check_command(arguments, &facts, &contract, claimed, &client, &signer);
+        RunnerEvidence::Receipt(receipt.await?)
+    } else {
+        let seen = target::read(&contract, &sources(arguments, &client)).await?;
+        let record = readback(&facts, &contract, claimed, &seen)?;
+        let (source, result) = (escape::value(&seen.source), &record.result);
+        note(&format!("read from {source}: {result}"));
+        RunnerEvidence::Readback(signer.seal(client.rosters().scope(), &record))
     };
     // A command may have run for long.
     client.restart_deadline();
@@ -113,40 +97,91 @@ pub(super) async fn run(arguments: &Verify, common: &Common) -> Done {
     print_result(mission, head, "proven", None, common)
 }
 
-/// Refuses another commit than the claimed one before its command runs.
-fn check_claimed(
-    arguments: &Verify,
-    contract: &ContractV1,
-    claimed: &Digest,
-) -> Result<(), Failure> {
-    let Some(commit) = &arguments.commit else {
-        return Ok(());
+/// The current contract and the claimed value. Refuses now what the journal would refuse after the runner's work.
+fn to_verify(
+    facts: &MissionFacts,
+    contract: Option<ContractV1>,
+    signer: &Signer,
+) -> Result<(ContractV1, Digest), Failure> {
+    let hint = hints::position(&facts.summary, &facts.state);
+    let position = facts.state.path.last().filter(|it| it.proof.is_none());
+    let Some((contract, position)) = contract.zip(position) else {
+        return Err(refused(Refusal::WrongState).hint(hint));
     };
-    if candidate(contract, commit)? == *claimed {
-        return Ok(());
+    let method = contract.method;
+    let Some(claim) = position.claim.as_ref().filter(|_| method.needs_runner()) else {
+        let cause = match method.needs_runner() {
+            true => "the agent has to claim first".to_owned(),
+            false => format!("no runner verifies a {method}"),
+        };
+        return Err(match position.claim {
+            Some(_) => usage(&cause).hint(hint),
+            None => hints::because(Refusal::NotProven, &cause).hint(hint),
+        });
+    };
+    let runner = &signer.subject.subject_id;
+    if !contract.verifiers.contains(runner) {
+        let cause = format!("{runner} is no verifier of this contract");
+        let hint = format!(
+            "the contract can be verified by: {}",
+            hints::join(&contract.verifiers)
+        );
+        return Err(hints::because(Refusal::Unauthorized, &cause).hint(hint));
     }
-    let id = arguments.mission.id();
-    let hint = format!("the agent has claimed another commit: see redlatch mission next {id}");
-    Err(refused(Refusal::CandidateMismatch).hint(hint))
+    Ok((contract, claim.value))
 }
 
-/// Runs the contract's command on the commit. Returns the signed gate receipt.
+/// The full id of the claimed commit. Refuses another commit before its command runs.
+fn commit(
+    arguments: &Verify,
+    facts: &MissionFacts,
+    contract: &ContractV1,
+    claimed: Digest,
+    repo: &str,
+) -> Result<String, Failure> {
+    let claim = facts.claim();
+    let noted = claim.as_ref().and_then(|it| claimed_commit(it, contract));
+    let named = arguments.commit.as_deref().or(noted);
+    let named = named.ok_or_else(|| usage("name the claimed commit with --commit"))?;
+    let commit = source::commit(named, repo)?.0.to_string();
+    if candidate(contract, &commit)? == claimed {
+        return Ok(commit);
+    }
+    let cause = format!(
+        "the agent has claimed {}, and not {commit}",
+        noted.unwrap_or("another commit")
+    );
+    Err(
+        hints::because(Refusal::CandidateMismatch, &cause).hint(format!(
+            "leave out --commit, or the agent runs redlatch mission claim {} --commit {commit}",
+            arguments.mission.id()
+        )),
+    )
+}
+
+/// Runs the contract's command on the claimed commit. Returns the signed gate receipt.
 async fn check_command(
     arguments: &Verify,
     facts: &MissionFacts,
     contract: &ContractV1,
+    claimed: Digest,
     client: &Client,
     signer: &Signer,
 ) -> Result<Envelope, Failure> {
-    let commit = arguments.commit.as_deref();
-    let commit = commit.ok_or_else(|| usage("name the claimed commit with --commit"))?;
+    let configured = client
+        .mission_sources()
+        .repositories
+        .get(contract.place.as_str());
+    let repo = arguments.repo.as_ref().or(configured.map(|it| &it.0));
+    let repo = repo.map_or(".", String::as_str);
+    let commit = commit(arguments, facts, contract, claimed, repo)?;
     let log = match &arguments.log {
         Some(log) => log.clone(),
         None => PathBuf::from(format!("mission-{}.log", arguments.mission.id())),
     };
     let (pass_env, time_limit) = (&arguments.pass_env, arguments.time_limit);
     if !facts.summary.has_slot || current_branch(facts).is_some() {
-        let command = &contract.target;
+        let command = escape::value(contract.target.as_str());
         note(&format!(
             "no person has confirmed the command of {}: {command}",
             contract.place
@@ -157,27 +192,19 @@ async fn check_command(
         contract,
         reference.ok_or_else(|| refused(Refusal::WrongState))?,
         gate_id(arguments.mission)?,
-        &arguments.repo,
-        commit,
+        repo,
+        &commit,
         pass_env,
         time_limit,
     );
     let destination = output::destination(&log)?;
     let command = contract.target.clone();
-    let receipt = attest::check(&attest, command, signer, &destination).await?;
-    let findings = &receipt.verdict_and_findings;
-    if findings.verdict != GateVerdict::Passed {
-        let sentences: Vec<&str> = findings.findings.iter().map(Text::as_str).collect();
-        let text = format!(
-            "the check did not pass: {} ({}). Nothing was sent",
-            findings.verdict,
-            sentences.join("; ")
-        );
-        return Err(
-            Failure::new(ExitCode::Error, text).hint(format!("see the log: {}", log.display()))
-        );
-    }
-    Ok(signer.seal(client.rosters().scope(), &receipt))
+    let checked = attest::check(&attest, command, signer, &destination).await?;
+    checked.passed(&log).map_err(|failure| Failure {
+        text: failure.text + ". Nothing was sent",
+        ..failure
+    })?;
+    Ok(signer.seal(client.rosters().scope(), &checked.receipt))
 }
 
 /// The name of the check in a mission's receipts. Policies accept a receipt by this name alone, and an agent chose the
@@ -187,29 +214,67 @@ fn gate_id(mission: MissionNumber) -> Result<Name, Failure> {
     name.map_err(|error| usage(&error.to_string()))
 }
 
-async fn read_back(
-    arguments: &Verify,
-    configured: &MissionSources,
+/// What the runner's configuration and its options allow.
+fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
+    let mut allowed = client.mission_sources().clone();
+    allowed.hosts.extend_from_slice(&arguments.hosts);
+    allowed.public.extend_from_slice(&arguments.public);
+    allowed.folder = arguments.folder.clone().unwrap_or(allowed.folder);
+    Sources {
+        allowed,
+        repo: arguments.repo.as_deref(),
+        authority: arguments.authority.as_deref(),
+        organism: client.genesis.organism_id().to_string(),
+    }
+}
+
+/// The runner's statement. Refuses with the journal's code if the statement would prove nothing.
+fn readback(
     facts: &MissionFacts,
     contract: &ContractV1,
+    claimed: Digest,
+    seen: &Seen,
 ) -> Result<ReadbackV1, Failure> {
-    let folder = Some(configured.folder.as_path()).filter(|it| !it.as_os_str().is_empty());
-    let sources = Sources {
-        repo: &arguments.repo,
-        hosts: &[&configured.hosts[..], &arguments.hosts].concat(),
-        folder: arguments.folder.as_deref().or(folder),
-        authority: &arguments.authority,
+    let (content, expected) = (seen.content.as_deref(), &contract.expected);
+    let result = target::result(content, expected);
+    let is_expected = result == *expected;
+    // A claim about the expected line says nothing about the other lines.
+    let content_digest = match is_expected && claimed == target::expected_value(contract) {
+        true => claimed,
+        false => Digest::of(content.unwrap_or_default()),
     };
-    let content = target::read(contract, &sources).await?;
+    let refusal = match content_digest == claimed {
+        true => Refusal::NotProven,
+        false => Refusal::CandidateMismatch,
+    };
+    let source = escape::value(&seen.source);
+    if !is_expected {
+        let result = escape::value(result.as_str());
+        let cause = format!(
+            "the contract expects `{expected}`, but the runner read `{result}` from {source}"
+        );
+        return Err(
+            hints::because(refusal, &cause).hint("verify again once the target is as expected")
+        );
+    }
+    if content_digest != claimed {
+        let cause = format!(
+            "the runner read `{expected}` from {source}, but the agent has claimed other content"
+        );
+        return Err(hints::because(refusal, &cause).hint(format!(
+            "to claim only the expected line, the agent runs redlatch mission claim {}",
+            facts.number.id()
+        )));
+    }
     Ok(ReadbackV1 {
         mission: facts.number,
         head: facts.state.head,
         scope_digest: facts.state.scope.scope_digest,
         contract_digest: contract.digest(),
         resolved_place: contract.place.clone(),
-        resolved_target: contract.target.clone(),
-        result: target::result(content.as_deref(), &contract.expected),
-        content_digest: Digest::of(content.as_deref().unwrap_or_default()),
+        resolved_target: Text::lossy(&seen.source),
+        result,
+        content_digest,
         read_at_clock: world::now_unix_ms(),
     })
 }

@@ -1,8 +1,11 @@
 //! Tests `redlatch gate attest`: a receipt is for exactly one commit, and only for commands that
 //! ran.
 
+use std::process::{Command, Stdio};
+
 use redlatch_types::records::{GateReceiptV1, GateVerdict};
 use redlatch_types::{Canonical, Digest, Envelope};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::bench::{Bench, CommandResult, git_in, redlatch};
 use crate::cluster::RUNNER;
@@ -68,13 +71,78 @@ async fn a_run_is_signed_with_its_log_and_its_commit() {
     assert_eq!(receipt.command.as_str(), command);
     assert_eq!(receipt.check(&bench.candidate(b)), Ok(()));
     assert!(receipt.check(&bench.candidate(&bench.commits[2])).is_err());
+    // A name means the commit that the source repository knows by it.
+    bench.git(&["tag", "-a", "-m", "v1", "v1", b]).ok();
+    for (name, commit) in [("HEAD", &bench.commits[2]), ("v1", b)] {
+        let command = "seq 200000 | grep -q 1 && echo found";
+        bench.attest("runner.toml", name, command, &[]).ok();
+        assert_eq!(bench.receipt().check(&bench.candidate(commit)), Ok(()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancelled_check_leaves_no_process_and_no_checkout() {
+    let bench = Bench::new().await;
+    let (temporary, started) = (bench.path("tmp"), bench.path("started"));
+    std::fs::create_dir(&temporary).expect("made");
+    // The daemon leaves its parent and its process group.
+    let command = format!(
+        "mkdir -p kept/a; chmod a-w kept; \
+         (setsid sh -c 'echo $$ $1 >{started}.new; mv {started}.new {started}; exec sleep 600' - $$ &); \
+         exec sleep 600"
+    );
+    for (signal, handling) in [
+        (Signal::INT, "--default-signal"),
+        (Signal::HUP, "--default-signal"),
+        (Signal::TERM, "--ignore-signal=HUP"),
+    ] {
+        let mut tool = Command::new("env");
+        tool.args([handling, env!("CARGO_BIN_EXE_redlatch"), "gate", "attest"]);
+        tool.args(["--config", &bench.path("runner.toml"), "--commit", "HEAD"]);
+        tool.args(["--repo", &bench.path("clone"), "--command", &command]);
+        tool.args(["--time-limit", "120", "--out", &bench.path("receipt")]);
+        tool.env("TMPDIR", &temporary).env_remove("REDLATCH_DIR");
+        let mut tool = tool.stderr(Stdio::piped()).spawn().expect("it starts");
+        while !bench.at("started").exists() {
+            assert!(tool.try_wait().expect("a child").is_none(), "it must run");
+            std::thread::yield_now();
+        }
+        let status = std::fs::read_to_string(format!("/proc/{}/status", tool.id()));
+        let status = status.expect("it runs");
+        let ignored = status.lines().find(|it| it.starts_with("SigIgn"));
+        let survives_hangup = ignored.is_some_and(|it| it.ends_with(['1', '3', '5', '7']));
+        assert_eq!(survives_hangup, signal == Signal::TERM, "nohup must work");
+        kill_process(Pid::from_child(&tool), signal).expect("sent");
+        let result = CommandResult::of(&tool.wait_with_output().expect("it ends"));
+        result.refused("cancelled");
+        let processes = std::fs::read_to_string(&started).expect("written");
+        for process in processes.split_whitespace() {
+            let stat = std::fs::read_to_string(format!("/proc/{process}/stat"));
+            assert!(stat.ok().is_none_or(|it| it.contains(") Z ")), "{signal:?}");
+        }
+        assert_eq!(std::fs::read_dir(&temporary).expect("a folder").count(), 0);
+        assert!(!bench.at("receipt").exists());
+        std::fs::remove_file(&started).expect("removed");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn signs_failed_and_empty_runs_as_such() {
     let bench = Bench::new().await;
     let b = &bench.commits[1];
-    let cases: [(&str, &[&str], GateVerdict, Option<u64>); 5] = [
+    let cases: [(&str, &[&str], GateVerdict, Option<u64>); 7] = [
+        (
+            "(echo no; exit 7) | tee log",
+            &[],
+            GateVerdict::Failed,
+            Some(7),
+        ),
+        (
+            "echo a; ! seq 200000 | grep -q 1",
+            &[],
+            GateVerdict::Failed,
+            Some(1),
+        ),
         ("echo no; exit 7", &[], GateVerdict::Failed, Some(7)),
         ("true", &[], GateVerdict::NothingChecked, Some(0)),
         (
@@ -118,6 +186,16 @@ async fn writes_no_receipt_if_a_commit_cannot_be_attested() {
             "not a full object id",
         ),
         (bench.attest("runner.toml", b, " ", &[]), 2, "--command"),
+        (
+            bench.attest("runner.toml", "none", "ls", &[]),
+            2,
+            "no commit named none",
+        ),
+        (
+            bench.attest("runner.toml", b, "sh -c 'ls | cat'", &[]),
+            2,
+            "outside the quotes",
+        ),
         (
             bench.attest("agent.toml", b, "true", &[]),
             3,

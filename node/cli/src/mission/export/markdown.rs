@@ -7,6 +7,8 @@ use crate::escape;
 
 /// Characters with a meaning in Markdown.
 const SPECIAL: &str = "\\`*_[]<>|#~&$";
+/// Viewers make a link of a text that begins so.
+const URL_STARTS: [&str; 4] = ["https://", "http://", "ftp://", "www."];
 
 /// The whole record.
 pub(super) fn text(record: &MissionReport) -> String {
@@ -24,7 +26,7 @@ pub(super) fn text(record: &MissionReport) -> String {
     format!(
         "# {}: {}\n\n{}\n## Steps and branches\n\n{}\n## Events\n\n{}",
         record.mission,
-        plain(&record.goal),
+        plain(&escape::prose(&record.goal)),
         table(&["FACT", "VALUE"], &facts),
         table(&CONTRACT_HEADINGS, &contracts),
         table(&EVENT_HEADINGS, &events),
@@ -34,30 +36,65 @@ pub(super) fn text(record: &MissionReport) -> String {
 fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     let headings: Vec<String> = headings.iter().map(|it| it.to_lowercase()).collect();
     let rule = vec!["---".to_owned(); headings.len()];
+    let cell = |(heading, text): (&String, &String)| plain(&escape::field(heading, text));
     let rows = rows
         .iter()
-        .map(|row| row.iter().map(|it| plain(it)).collect());
-    let rows = [headings, rule].into_iter().chain(rows);
+        .map(|row| headings.iter().zip(row).map(cell).collect());
+    let rows = [headings.clone(), rule].into_iter().chain(rows);
     let line = |row: Vec<String>| format!("| {} |\n", row.join(" | "));
     rows.map(line).collect()
 }
 
-/// A text that Markdown shows as it is.
-fn plain(text: &str) -> String {
+/// A text that Markdown shows as it is. A URL becomes code: a viewer would make a link of a bare one, with the
+/// backslashes in its address.
+fn plain(mut text: &str) -> String {
     let mut shown = String::new();
-    for it in escape::value(text).chars() {
-        if SPECIAL.contains(it) {
-            shown.push('\\');
+    while let Some(first) = text.chars().next() {
+        let url = leading_url(text);
+        if url.is_empty() {
+            shown.extend(SPECIAL.contains(first).then_some('\\'));
+            shown.push(first);
+        } else {
+            shown += &format!("`{}`", escape::value(url));
         }
-        shown.push(it);
+        text = &text[url.len().max(first.len_utf8())..];
     }
     shown
+}
+
+/// The URL with which the text begins, without the punctuation after it. Empty if there is no URL.
+fn leading_url(text: &str) -> &str {
+    let begins = |start: &&str| {
+        text.get(..start.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(start))
+    };
+    if !URL_STARTS.iter().any(begins) {
+        return "";
+    }
+    // These characters could end the code, or the cell of a table.
+    let url = text
+        .split(|it: char| it.is_whitespace() || "`|<>[]".contains(it))
+        .next();
+    url.unwrap_or(text)
+        .trim_end_matches(['.', ',', ';', ':', ')'])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::answer::{Decimal, MissionEvent};
+
+    #[test]
+    fn prose_keeps_its_spelling_and_a_url_its_address() {
+        let turkish = "Kullan\u{131}c\u{131}";
+        let row = [
+            format!("{turkish} https://example.org/a_b#c."),
+            turkish.to_owned(),
+        ];
+        let shown = table(&["CLAIM", "PROOF"], &[row.to_vec()]);
+        let expected = format!("| {turkish} `https://example.org/a_b#c`. | Kullan\\\\u{{131}}c");
+        assert!(shown.contains(&expected), "{shown}");
+    }
 
     #[test]
     fn a_text_cannot_add_a_link_a_heading_or_a_row() {
@@ -90,7 +127,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("| spent | 3 of 10 |\n"), "{text}");
-        let note = "| \\[here\\](https://example.org) \\| \\<b\\>more\\</b\\> |\n";
+        let note = "| \\[here\\](`https://example.org`) \\| \\<b\\>more\\</b\\> |\n";
         assert!(text.ends_with(note), "{text}");
     }
 }

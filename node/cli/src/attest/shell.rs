@@ -1,0 +1,246 @@
+//! Finds the pipes and the simple commands in one line of POSIX shell. The shell itself still runs the line.
+
+use std::ops::Range;
+
+/// Operators, the longer ones first.
+const OPERATORS: [&str; 17] = [
+    "&&", "||", ";;", ">>", ">&", ">|", "<&", "<>", "<<-", "<<", "&", "|", ";", "(", ")", "<", ">",
+];
+/// Operators and reserved words that can come before a pipeline.
+const SEPARATORS: [&str; 9] = ["&&", "||", "&", ";", "!", "then", "elif", "else", "do"];
+
+/// The parts of a line, also those inside `$(…)` and inside compound commands.
+#[derive(Debug, Default)]
+pub(super) struct Outline<'a> {
+    /// For each pipe, the positions of its commands in the line.
+    pub(super) pipes: Vec<Vec<Range<usize>>>,
+    /// The words of each simple command, with their quotes.
+    pub(super) commands: Vec<Vec<&'a str>>,
+}
+
+/// The outline of a line. `None` if the line is not POSIX shell, or if it has a `|` between backquotes.
+pub(super) fn outline(line: &str) -> Option<Outline<'_>> {
+    let mut parser = Parser {
+        line,
+        token: 0..0,
+        previous_end: 0,
+        outline: Outline::default(),
+    };
+    parser.advance()?;
+    parser.list(&[""])?;
+    Some(parser.outline)
+}
+
+struct Parser<'a> {
+    line: &'a str,
+    /// The current word or operator. Empty at the end of the line.
+    token: Range<usize>,
+    /// Where the previous token ends.
+    previous_end: usize,
+    outline: Outline<'a>,
+}
+
+impl<'a> Parser<'a> {
+    fn token(&self) -> &'a str {
+        self.line.get(self.token.clone()).unwrap_or_default()
+    }
+
+    fn is_word(&self) -> bool {
+        !self.token.is_empty() && !OPERATORS.contains(&self.token())
+    }
+
+    /// Whether the token is the operator of a redirection, or the number before such an operator.
+    fn is_redirection(&self) -> bool {
+        let rest = self.line.get(self.token.start..).unwrap_or_default();
+        let rest = rest.trim_start_matches(|it: char| it.is_ascii_digit());
+        rest.starts_with(['<', '>'])
+    }
+
+    /// Reads the next token.
+    fn advance(&mut self) -> Option<()> {
+        let previous_end = self.token.end;
+        let rest = self.line.get(previous_end..)?.trim_start_matches(' ');
+        let start = self.line.len() - rest.len();
+        self.token = match OPERATORS.iter().find(|it| rest.starts_with(**it)) {
+            Some(operator) => start..start + operator.len(),
+            None if rest.starts_with('#') => self.line.len()..self.line.len(),
+            None => start..self.scan(start, b" &|;()<>", false)?,
+        };
+        self.previous_end = previous_end;
+        Some(())
+    }
+
+    /// The position of the first byte of `ends` that is outside quotes and expansions, or the end of the line.
+    fn scan(&mut self, mut at: usize, ends: &[u8], is_quoted: bool) -> Option<usize> {
+        let line = self.line;
+        loop {
+            let closing = |quote| Some(at + 1 + line.get(at + 1..)?.find::<char>(quote)?);
+            at = match line.as_bytes().get(at..)? {
+                [] => return Some(at),
+                [byte, ..] if ends.contains(byte) => return Some(at),
+                [b'\\', _, ..] => at + 1,
+                [b'\'', ..] if !is_quoted => closing('\'')?,
+                [b'`', ..] => closing('`').filter(|end| !line[at..*end].contains('|'))?,
+                [b'"', ..] => self.scan(at + 1, b"\"", true)?,
+                [b'$', b'{', ..] => self.scan(at + 2, b"}", is_quoted)?,
+                [b'$', b'(', b'(', ..] => self.arithmetic(at + 2)?,
+                [b'$', b'(', ..] => {
+                    self.token = at..at + 2;
+                    self.advance()?;
+                    self.list(&[")"])?;
+                    self.token.start
+                }
+                _ => at,
+            } + 1;
+        }
+    }
+
+    /// The position of the next closing parenthesis that has no opening one after `at`.
+    fn arithmetic(&mut self, at: usize) -> Option<usize> {
+        let at = self.scan(at, b"()", true)?;
+        if *self.line.as_bytes().get(at)? == b')' {
+            return Some(at);
+        }
+        let inner_end = self.arithmetic(at + 1)?;
+        self.arithmetic(inner_end + 1)
+    }
+
+    /// Reads pipelines until the token is one of `ends`.
+    fn list(&mut self, ends: &[&str]) -> Option<()> {
+        while !ends.contains(&self.token()) {
+            match SEPARATORS.contains(&self.token()) {
+                true => self.advance()?,
+                false => self.pipeline()?,
+            }
+        }
+        Some(())
+    }
+
+    fn pipeline(&mut self) -> Option<()> {
+        let mut stages = Vec::new();
+        loop {
+            let start = self.token.start;
+            self.command()?;
+            stages.push(start..self.previous_end);
+            if self.token() != "|" {
+                break;
+            }
+            self.advance()?;
+        }
+        if stages.len() > 1 {
+            self.outline.pipes.push(stages);
+        }
+        Some(())
+    }
+
+    fn command(&mut self) -> Option<()> {
+        let end = match self.token() {
+            "(" => ")",
+            "{" => "}",
+            "if" => "fi",
+            "while" | "until" | "for" => "done",
+            "case" => "esac",
+            _ => return self.simple_command(),
+        };
+        let keyword = self.token();
+        self.advance()?;
+        match keyword {
+            "case" => self.case_items()?,
+            "for" => self.advance().and_then(|()| self.list(&[end]))?,
+            _ => self.list(&[end])?,
+        }
+        self.advance()?;
+        self.redirections()
+    }
+
+    /// Reads from the word after `case` until the token is `esac`.
+    fn case_items(&mut self) -> Option<()> {
+        self.advance()?;
+        (self.token() == "in").then_some(())?;
+        self.advance()?;
+        while self.token() != "esac" {
+            // A `|` between patterns is no pipe.
+            while self.is_word() || ["(", "|"].contains(&self.token()) {
+                self.advance()?;
+            }
+            (self.token() == ")").then_some(())?;
+            self.advance()?;
+            self.list(&[";;", "esac"])?;
+            if self.token() == ";;" {
+                self.advance()?;
+            }
+        }
+        Some(())
+    }
+
+    fn redirections(&mut self) -> Option<()> {
+        while self.is_redirection() {
+            if self.is_word() {
+                self.advance()?;
+            }
+            self.advance()?;
+            self.is_word().then_some(())?;
+            self.advance()?;
+        }
+        Some(())
+    }
+
+    /// Reads a simple command, or the definition of a function.
+    fn simple_command(&mut self) -> Option<()> {
+        (self.is_word() || self.is_redirection()).then_some(())?;
+        let mut words = Vec::new();
+        self.redirections()?;
+        while self.is_word() {
+            words.push(self.token());
+            self.advance()?;
+            self.redirections()?;
+        }
+        if self.token() != "(" {
+            self.outline.commands.push(words);
+            return Some(());
+        }
+        self.advance()?;
+        (self.token() == ")").then_some(())?;
+        self.advance()?;
+        self.command()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stages(line: &str) -> Option<Vec<&str>> {
+        let pipes = outline(line)?.pipes.into_iter().flatten();
+        Some(pipes.map(|it| &line[it]).collect())
+    }
+
+    #[test]
+    fn finds_every_pipe_and_nothing_else() {
+        let cases: [(&str, &[&str]); 12] = [
+            ("a 2>&1|b >| f && c", &["a 2>&1", "b >| f"]),
+            ("! a | b # c | d", &["a", "b"]),
+            ("a '|' \"|\" \\| ${b:-|} $((1 | (2))) || c", &[]),
+            ("echo \"$(a \")\" | b)\"", &["a \")\"", "b"]),
+            ("echo ${x:-$(a | b)} $((1 + $(c|d)))", &["a", "b", "c", "d"]),
+            ("{ a; (b) } 2>f | c", &["{ a; (b) } 2>f", "c"]),
+            ("if a | b; then echo fi; fi", &["a", "b"]),
+            (
+                "for x in a done; do b; done | c",
+                &["for x in a done; do b; done", "c"],
+            ),
+            ("case $x in a|b) c | d;; (*) e; esac", &["c", "d"]),
+            ("f() { a | b; }; f", &["a", "b"]),
+            ("\u{e4} \\\u{f6} | `b`", &["\u{e4} \\\u{f6}", "`b`"]),
+            ("a | b | c &", &["a", "b", "c"]),
+        ];
+        for (line, expected) in cases {
+            assert_eq!(stages(line).as_deref(), Some(expected), "{line}");
+        }
+        for line in [
+            "a |", "a |& b", "`a | b`", "a | 'b", "a | \"b", "(a | b", "a <(b|c)", "a | ${b",
+        ] {
+            assert_eq!(stages(line), None, "{line}");
+        }
+    }
+}
