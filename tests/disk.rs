@@ -12,6 +12,7 @@ use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::eventually;
 use redlatch_tests::journal::{agreed_journal, load};
 use redlatch_tests::process::{page, preload};
+use redlatch_tests::stores::assert_replays;
 use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::receipt::{Receipt, verify_for};
@@ -232,4 +233,7 @@ fn old_leaves_move_to_files_and_stay_provable() {
         let is_fine = disk_note(&caller, "n1")?.is_empty();
         (is_fine && has_receipt(&cluster, &caller, "n1", 300)).then_some(())
     });
+    assert_replays(&caller.leaves("n1"));
+    let reason = "the old leaves are not in the stores, so the test has replayed what n1 serves";
+    cluster.folder().skip_replay(reason);
 }

@@ -10,6 +10,7 @@
 //!   match the checkout.
 //! - [`repository`]: the root of the checkout.
 //! - [`StateFolder`]: a temporary folder, which is kept if the test fails.
+//! - [`stores`]: replays the journals that a test leaves in its folder.
 //! - [`eventually`]: waits for a condition, never for a fixed time.
 //! - [`home`]: reads the folder that `init --dev` created.
 //! - [`process`], [`cluster`]: nodes as separate processes that a test can kill.
@@ -57,6 +58,8 @@ pub mod process;
 mod state;
 #[path = "shared/steps.rs"]
 pub mod steps;
+#[path = "shared/stores.rs"]
+pub mod stores;
 #[path = "shared/tutorial.rs"]
 pub mod tutorial;
 

@@ -3,16 +3,26 @@
 //! This module does not start or stop processes: each test owns its own.
 
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::Duration;
+
+use crate::stores::assert_stores_replay;
 
 /// Pause between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The folder of one test. It is deleted at the end. If the test failed, it is kept and its path is
 /// printed.
+///
+/// Dropping it replays the journals that nodes have left in it. So stop the nodes first.
 pub struct StateFolder {
-    folder: Option<tempfile::TempDir>,
+    folder: KeptAfterFailure,
+    /// Why the journals are not replayed.
+    skip_reason: OnceLock<&'static str>,
 }
+
+/// A temporary folder that is deleted unless the thread panics.
+struct KeptAfterFailure(Option<tempfile::TempDir>);
 
 impl StateFolder {
     /// Creates an empty folder whose name begins with `redlatch-<what>-`.
@@ -22,13 +32,14 @@ impl StateFolder {
             .tempdir()
             .expect("the system's temporary folder is writable");
         StateFolder {
-            folder: Some(folder),
+            folder: KeptAfterFailure(Some(folder)),
+            skip_reason: OnceLock::new(),
         }
     }
 
     /// The path of the folder.
     pub fn path(&self) -> &Path {
-        let folder = self.folder.as_ref();
+        let folder = self.folder.0.as_ref();
         folder.expect("taken in drop only").path()
     }
 
@@ -38,12 +49,27 @@ impl StateFolder {
         std::fs::create_dir_all(&path).expect("the folder of this test is writable");
         path
     }
+
+    /// Turns off the replay at the end, for a test that leaves no sound journal in a node's store.
+    pub fn skip_replay(&self, reason: &'static str) {
+        self.skip_reason.get_or_init(|| reason);
+    }
 }
 
 impl Drop for StateFolder {
     fn drop(&mut self) {
+        if let Some(reason) = self.skip_reason.get() {
+            eprintln!("journals are not replayed: {reason}");
+        } else if !std::thread::panicking() {
+            assert_stores_replay(self.path());
+        }
+    }
+}
+
+impl Drop for KeptAfterFailure {
+    fn drop(&mut self) {
         if std::thread::panicking()
-            && let Some(folder) = self.folder.take()
+            && let Some(folder) = self.0.take()
         {
             eprintln!("state kept in {}", folder.keep().display());
         }

@@ -20,7 +20,7 @@ use redlatch_types::*;
 use crate::cluster::{Cluster, RUNNER};
 use crate::hold_line::FakeActuator;
 use crate::watched::FakeSentinel;
-use crate::world::{AGENT, GATE, ROOT, id, key, seal_genesis};
+use crate::world::{AGENT, GATE, ROOT, assert_replays, id, key, seal_genesis};
 
 pub struct Bench {
     pub folder: tempfile::TempDir,
@@ -33,6 +33,15 @@ pub struct Bench {
     pub commits: Vec<String>,
     pub addresses: BTreeMap<String, String>,
     pub pins: BTreeMap<String, Vec<String>>,
+}
+
+/// Every test ends with the check that a backup of its journal would verify.
+impl Drop for Bench {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            assert_replays(&self.cluster.lock().world);
+        }
+    }
 }
 
 /// Exit code and output of a command.
