@@ -1,17 +1,24 @@
-//! Tests that everything the first release offered still works: its commands and flags, its
-//! configuration files, and the data that it left.
+//! Tests that everything the earlier releases offered still works: their commands and flags, their
+//! configuration files, and the data that they left.
 //!
-//! `tests/released` holds what that release wrote: an organism after `redlatch demo`, with the
-//! receipts of an auditor, its sample configurations, and a list of its commands. Never change these
-//! files: they show what users have.
+//! `tests/released` holds what the first release wrote: an organism after `redlatch demo`, with the
+//! receipts of an auditor, its sample configurations, and a list of its commands.
+//! `tests/released/7760cd70` has the same of the second release: an organism after `redlatch demo
+//! --mission` and `mission export`, with its backup, and the backup and configurations of a
+//! production organism. Never change these files: they show what users have.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
 use redlatch_tests::process::{Answer, command};
-use redlatch_tests::{binary, eventually, repository};
-use serde_json::Value;
+use redlatch_tests::{StateFolder, binary, eventually, repository};
+use serde_json::{Value, json};
+
+/// The folder of each release in `tests/released`.
+const RELEASES: [&str; 2] = [".", "7760cd70"];
+const NODES: [&str; 3] = ["n1", "n2", "n3"];
+const PARTIES: [&str; 6] = ["v1", "v2", "v3", "v4", "actuator", "sentinel"];
 
 fn released(name: &str) -> PathBuf {
     repository().join("tests/released").join(name)
@@ -19,6 +26,15 @@ fn released(name: &str) -> PathBuf {
 
 fn released_text(name: &str) -> String {
     std::fs::read_to_string(released(name)).expect("the file is part of the repository")
+}
+
+/// Unpacks an archive into a new folder.
+fn unpack(archive: &str) -> StateFolder {
+    let folder = StateFolder::new("released");
+    let mut tar = command(Path::new("tar"));
+    tar.arg("-xzf").arg(released(archive));
+    Answer::of(tar.arg("-C").arg(folder.path())).assert_exit(0, &[]);
+    folder
 }
 
 /// Whether `now` contains everything of `earlier`. It may have additional members, and `null` in
@@ -49,29 +65,43 @@ fn assert_contains(now: &str, earlier: &str) {
 
 #[test]
 fn accepts_every_command_and_flag() {
-    let lines = released_text("commands.txt");
-    for line in lines.lines().filter(|line| !line.starts_with('#')) {
-        let mut words = line.split_whitespace();
+    let lists = RELEASES.map(|release| released_text(&format!("{release}/commands.txt")));
+    let lines = lists.iter().flat_map(|list| list.lines());
+    for line in lines.filter(|line| !line.starts_with('#')) {
+        let mut words = line.split_whitespace().map(|word| word.replace('~', " "));
         let tool = words.next().expect("a program");
         // `--help` is last, so the arguments before it are checked and nothing is done.
-        let answer = Answer::of(command(&binary(tool)).args(words).arg("--help"));
+        let answer = Answer::of(command(&binary(&tool)).args(words).arg("--help"));
         assert_eq!(answer.code, Some(0), "{line}: {answer:#?}");
     }
 }
 
+#[track_caller]
+fn assert_accepts_configuration(process: &str, config: &Path) {
+    let mut print = command(&binary(&format!("redlatch-{process}")));
+    let answer = Answer::of(print.arg("--config").arg(config).args(["config", "print"]));
+    assert_eq!(answer.code, Some(0), "{}: {answer:#?}", config.display());
+}
+
 #[test]
 fn accepts_every_configuration_key() {
-    for process in ["node", "verifier", "sentinel", "actuator"] {
-        let config = released(&format!("{process}.toml"));
-        let mut print = command(&binary(&format!("redlatch-{process}")));
-        let answer = Answer::of(print.arg("--config").arg(config).args(["config", "print"]));
-        assert_eq!(answer.code, Some(0), "{process}: {answer:#?}");
+    for release in RELEASES {
+        for process in ["node", "verifier", "sentinel", "actuator"] {
+            assert_accepts_configuration(process, &released(&format!("{release}/{process}.toml")));
+        }
+    }
+    // The tool has no `config print`. It reads the genesis only after it has accepted every key.
+    for (party, words) in [("client", "status"), ("gate", "gate check --repo .")] {
+        let config = released(&format!("7760cd70/{party}.toml"));
+        let mut tool = command(&binary("redlatch"));
+        let answer = Answer::of(tool.arg("--config").arg(config).args(words.split(' ')));
+        answer.assert_exit(2, &["/nonexistent/genesis.cbor"]);
     }
 }
 
 #[test]
 fn continues_an_organism_that_the_first_release_left() {
-    let organism = Organism::start_earlier("released", &released("organism.tar.gz"));
+    let organism = Organism::start_earlier(unpack("organism.tar.gz"));
     let status = organism.tool(&["-o", "json", "status"]);
     assert_eq!(status.code, Some(2), "{status:#?}");
     assert_contains(&status.out, &released_text("status.json"));
@@ -102,4 +132,106 @@ fn continues_an_organism_that_the_first_release_left() {
     let later = organism.author("later");
     let landed = later.land(&later.commit("first"), LAND_TIMEOUT_S);
     assert_eq!(landed.code, Some(0), "{landed:#?}");
+}
+
+/// Runs the tool as this party. It must succeed. Returns its JSON.
+#[track_caller]
+fn ask(organism: &Organism, who: &str, arguments: &[&str]) -> Value {
+    let answer = organism.tool_as(who, &[], arguments);
+    assert_eq!(answer.code, Some(0), "{arguments:?}: {answer:#?}");
+    answer.json()
+}
+
+/// Checks a backup from its files alone. Returns the answer of `snapshot verify`.
+#[track_caller]
+fn verify_backup(backup: &Path) -> Value {
+    let mut tool = command(&binary("redlatch"));
+    let answer = Answer::of(tool.args(["-o", "json", "snapshot", "verify"]).arg(backup));
+    answer.assert_exit(0, &[]);
+    answer.json()
+}
+
+/// The release left mission m1 complete and exported, m2 with the slot, and a backup of all that.
+#[test]
+fn continues_the_missions_and_restores_the_backup_of_the_second_release() {
+    let folder = unpack("7760cd70/missions.tar.gz");
+    assert_eq!(verify_backup(&folder.path().join("backup"))["leaves"], "84");
+    let mut organism = Organism::start_earlier(folder);
+    eventually("the organism is green", STEP_TIMEOUT, || {
+        (organism.status()["state"] == "green").then_some(())
+    });
+    let status = organism.status().to_string();
+    assert_contains(&status, &released_text("7760cd70/status.json"));
+    assert_shows_first_mission(&organism);
+
+    finish_second_mission(&organism);
+    let export = ["mission", "export", "--out", &organism.path("records")];
+    assert_eq!(
+        ask(&organism, "operator", &export)["missions"],
+        json!(["m2"])
+    );
+
+    organism.kill_all();
+    for node in NODES {
+        organism.wipe(node);
+    }
+    let restored = organism.tool(&["restore", &organism.path("backup"), "--yes"]);
+    restored.assert_exit(0, &[]);
+    for name in NODES.into_iter().chain(PARTIES) {
+        organism.spawn_with(name, &[]);
+    }
+    eventually("the new history is witnessed", STEP_TIMEOUT, || {
+        organism.restart_ended();
+        let shown = organism.tool_as("agent", &[], &["mission", "show", "m1"]);
+        (shown.code == Some(0)).then_some(())
+    });
+    assert_shows_first_mission(&organism);
+}
+
+#[track_caller]
+fn assert_shows_first_mission(organism: &Organism) {
+    let shown = ask(organism, "agent", &["mission", "show", "m1"]);
+    let earlier = std::fs::read_to_string(organism.path("m1.json")).expect("it is in the archive");
+    assert_contains(&shown.to_string(), &earlier);
+}
+
+/// Mission m2 needs a command that passes, and the acceptance by a person.
+fn finish_second_mission(organism: &Organism) {
+    let act_when = |next: &str, who: &str, arguments: &[&str]| {
+        eventually(&format!("m2 waits for {next}"), STEP_TIMEOUT, || {
+            let shown = organism.tool_as("agent", &[], &["mission", "next", "m2"]);
+            (shown.code == Some(0) && shown.json()["next"] == next).then_some(())
+        });
+        ask(organism, who, &[&["mission"], arguments].concat());
+    };
+    let commit = organism.head().expect("m1 has landed commits");
+    let (work, log) = (organism.path("work"), organism.path("m2.log"));
+    act_when("claim", "agent", &["claim", "m2", "--commit", &commit]);
+    let verify = [
+        "verify", "m2", "--repo", &work, "--commit", &commit, "--log", &log,
+    ];
+    act_when("verify", "runner", &verify);
+    act_when("judge", "deputy", &["answer", "m2", "--yes"]);
+    act_when("complete", "agent", &["close", "m2"]);
+    let shown = ask(organism, "agent", &["mission", "show", "m2"]);
+    assert_eq!(shown["state"], "complete");
+}
+
+/// The journal has a replaced node, three REDs with resets, two acts of the root, a revoked agent
+/// and passkeys. The organism's certificates expire, so the test starts no process.
+#[test]
+fn reads_the_production_organism_of_the_second_release() {
+    let folder = unpack("7760cd70/production.tar.gz");
+    let verified = verify_backup(&folder.path().join("backup"));
+    assert_eq!(verified["leaves"], "1444");
+    let hosts = folder.path().join("hosts");
+    let processes = [
+        ("n4", "node"),
+        ("v1", "verifier"),
+        ("sentinel", "sentinel"),
+        ("actuator", "actuator"),
+    ];
+    for (host, process) in processes {
+        assert_accepts_configuration(process, &hosts.join(format!("{host}/etc/{process}.toml")));
+    }
 }

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use redlatch_link::exit::ExitCode;
 use redlatch_types::records::GenesisV1;
@@ -133,13 +133,9 @@ impl Organism {
         organism
     }
 
-    /// Starts the organism that an earlier release left. `archive` also holds other files, which are
-    /// unpacked into [`Organism::path`].
-    pub fn start_earlier(what: &str, archive: &Path) -> Organism {
-        let folder = StateFolder::new(what);
-        let mut unpack = command(Path::new("tar"));
-        unpack.arg("-xzf").arg(archive).arg("-C").arg(folder.path());
-        Answer::of(&mut unpack).assert_exit(0, &[]);
+    /// Starts the organism that an earlier release left in `folder`. [`Organism::path`] finds the
+    /// other files there.
+    pub fn start_earlier(folder: StateFolder) -> Organism {
         let mut organism = Organism {
             running: BTreeMap::new(),
             variables: BTreeMap::new(),
