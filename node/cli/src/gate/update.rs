@@ -180,7 +180,7 @@ fn option<'a>(options: &'a [String], name: &str) -> Result<Option<&'a str>, Refu
 }
 
 /// Whether a name looks like an object id. Git would confuse the two.
-fn is_like_an_id(name: &str) -> bool {
+pub(crate) fn is_like_an_id(name: &str) -> bool {
     matches!(name.len(), 40 | 64) && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 

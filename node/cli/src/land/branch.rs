@@ -7,7 +7,7 @@ use redlatch_types::records::{GitRef, Text};
 
 use super::{Plan, push};
 use crate::client::Client;
-use crate::gate::update::BRANCHES;
+use crate::gate::update::{BRANCHES, is_like_an_id};
 use crate::git::{self, Git, ObjectFormat, ObjectId};
 use crate::output::note;
 use crate::show::cause::{ALREADY_LANDED, BRANCH_MOVED, Cause};
@@ -23,7 +23,7 @@ pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
     };
     let name = Text::new(&git::full_ref(typed)).map_err(|error| usage(error.to_string()))?;
     let short = name.as_str().strip_prefix(BRANCHES);
-    let is_branch = short.is_some_and(|it| it != "HEAD")
+    let is_branch = short.is_some_and(|it| it != "HEAD" && !it.split('/').any(is_like_an_id))
         && git.run(&["check-ref-format", name.as_str()]).is_ok();
     match is_branch {
         true => Ok(name),

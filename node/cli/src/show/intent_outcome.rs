@@ -145,13 +145,7 @@ impl IntentOutcome {
         let executor = intent.executor_subject_id_optional.as_ref();
         let executor = executor.map_or("the journal", |it| it.as_str());
         let resource = intent.payload.resource();
-        let why = |refusal: Refusal| {
-            let meaning = format!("{}: {}", refusal.code(), clause(refusal.what()));
-            match cause.filter(|it| !it.what.is_empty()) {
-                Some(cause) => format!("{meaning}; cause: {}", cause.what),
-                None => meaning,
-            }
-        };
+        let why = |refusal| explanation(refusal, cause);
         let current_refusal = cause.and_then(Cause::refusal);
         match self {
             IntentOutcome::Undecided => match current_refusal {
@@ -297,6 +291,15 @@ pub(super) fn rollback<'a>(events: impl IntoIterator<Item = &'a Event>) -> Optio
         _ => None,
     });
     orders.last()
+}
+
+/// The code of a refusal, its meaning, and its cause if that is known.
+fn explanation(refusal: Refusal, cause: Option<&Cause>) -> String {
+    let meaning = format!("{}: {}", refusal.code(), clause(refusal.what()));
+    match cause.filter(|it| !it.what.is_empty()) {
+        Some(cause) => format!("{meaning}; cause: {}", cause.what),
+        None => meaning,
+    }
 }
 
 /// The refusal code in a reason, if it has one.

@@ -209,7 +209,9 @@ fn report(facts: &IntentFacts) -> IntentReport {
     let cause = cause.filter(|_| intent_outcome.is_undecided() || is_waiting);
     let cause = cause.as_ref();
     let decision = decision(facts, cause.and_then(Cause::refusal));
-    let missing = match intent_outcome.is_undecided() && !decision.proven {
+    // A WITHHELD ends the ballot before the verifiers can answer.
+    let is_withheld = progress.verdict == Verdict::Withheld.word();
+    let missing = match intent_outcome.is_undecided() && !decision.proven && !is_withheld {
         true => votes::missing(facts.floors, &decision.votes),
         false => Vec::new(),
     };
