@@ -5,11 +5,12 @@
 //!   redlatch init --dev ─▶ folder ─▶ redlatch-node n1, n2, n3 ─▶ /readyz ─▶ the test ─▶ all killed in drop
 //! ```
 //!
-//! The system uses high port numbers for outgoing connections. This module moves the listeners to
-//! ports below that range, so that a restarted node finds its own port free.
+//! Every port stays [reserved](free_port) until the test ends. So a restarted node finds its own port free, even while
+//! other tests run.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use std::time::Duration;
 use redlatch_types::records::GenesisV1;
 use rustix::process::Signal;
 use serde_json::Value;
+use tokio::net::TcpSocket;
 
 use crate::home::{self, Home};
 use crate::process::{Answer, Process, command, page};
@@ -26,7 +28,11 @@ use crate::{StateFolder, binary, eventually};
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(90);
 
 const LOOPBACK: &str = "127.0.0.1:";
-const PORTS: std::ops::Range<u16> = 10_000..32_000;
+
+thread_local! {
+    /// The sockets that reserve the ports of this test.
+    static RESERVED: RefCell<Vec<TcpSocket>> = RefCell::default();
+}
 
 /// An organism, with the nodes that currently run.
 pub struct Cluster {
@@ -244,11 +250,10 @@ impl Cluster {
     }
 }
 
-/// Replaces every port in these configurations by a free one from [`PORTS`]. Equal ports stay
+/// Replaces every port in these configurations by a [free one](free_port). Equal ports stay
 /// equal.
 pub(crate) fn move_ports(configurations: impl IntoIterator<Item = PathBuf>) {
     let mut new_ports: BTreeMap<String, u16> = BTreeMap::new();
-    let mut free_ports = free_ports();
     for path in configurations {
         let text = std::fs::read_to_string(&path).expect("`redlatch init` creates it");
         // Each part after the first begins with a port.
@@ -257,9 +262,7 @@ pub(crate) fn move_ports(configurations: impl IntoIterator<Item = PathBuf>) {
         for part in parts {
             let digits = part.find(|it: char| !it.is_ascii_digit());
             let (port, rest) = part.split_at(digits.unwrap_or(part.len()));
-            let port = new_ports
-                .entry(port.to_owned())
-                .or_insert_with(|| free_ports.next().expect("a free port"));
+            let port = new_ports.entry(port.to_owned()).or_insert_with(free_port);
             new_text += &format!("{LOOPBACK}{port}{rest}");
         }
         std::fs::write(&path, new_text).expect("the folder of this test is writable");
@@ -272,21 +275,17 @@ fn configurations(parent: &Path, file: &'static str) -> impl Iterator<Item = Pat
     folders.map(move |folder| folder.expect("readable").path().join(file))
 }
 
-/// Returns a free port.
+/// Reserves a port until the test ends. The reserving socket never listens. So a process of the test
+/// can listen on the port, and the system gives the port to no other socket.
 ///
 /// # Panics
-/// If there is none.
+/// If no port is free.
 pub fn free_port() -> u16 {
-    free_ports().next().expect("a free port")
-}
-
-/// Returns free ports. Each test process starts its search at another port.
-fn free_ports() -> impl Iterator<Item = u16> {
-    let count = u32::from(PORTS.end - PORTS.start);
-    let first = std::process::id().wrapping_mul(97) % count;
-    (0..count).filter_map(move |step| {
-        let port = PORTS.start + u16::try_from((first + step) % count).ok()?;
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
-        Some(port)
-    })
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.set_reuseaddr(true).expect("a new socket");
+    let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    socket.bind(any_port).expect("a free port");
+    let port = socket.local_addr().expect("it is bound").port();
+    RESERVED.with_borrow_mut(|reserved| reserved.push(socket));
+    port
 }
