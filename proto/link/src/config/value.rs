@@ -15,6 +15,8 @@ use crate::text;
 
 /// Largest TOML file, in bytes.
 const TOML_BYTES_MAX: u64 = 4 << 20;
+/// The error number `ENOENT`.
+const NO_SUCH_FILE: i32 = 2;
 
 /// A value, and where its key was set.
 #[derive(Clone, Debug)]
@@ -83,7 +85,7 @@ pub(super) fn parse_file(path: &Path) -> Result<Node, ConfigError> {
         source,
     };
     let bytes = file::read_at_most(path, TOML_BYTES_MAX).map_err(|error| match error {
-        FileError::Missing { .. } => unreadable(io::ErrorKind::NotFound.into()),
+        FileError::Missing { .. } => unreadable(io::Error::from_raw_os_error(NO_SUCH_FILE)),
         FileError::Io { source, .. } => unreadable(source),
         other => ConfigError::File(other),
     })?;
