@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Stdio;
+use std::thread::JoinHandle;
 
 use redlatch_tests::binary;
 use redlatch_tests::cluster::STEP_TIMEOUT;
@@ -14,6 +15,7 @@ use redlatch_tests::process::{Answer, command};
 const FAILED: i32 = 1;
 const USAGE: i32 = 2;
 const REFUSED: i32 = 3;
+const UNAVAILABLE: i32 = 4;
 
 /// A landing, a test command, and the default acceptance by a person.
 const BRIEF: &str = "goal = 'a file on the branch'\n\
@@ -95,10 +97,12 @@ fn a_mission_advances_only_on_proof() {
     prove_readiness(&organism, &commit);
     let user = User(&organism);
     user.follows_hints_about_an_open_mission();
+    user.follows_the_hint_about_a_stop();
     user.follows_hints_about_branches();
     user.follows_hints_about_commands();
     user.proves_refs(&commit);
-    user.proves_files_and_pages();
+    user.proves_files();
+    user.proves_pages();
     user.follows_hints_about_limits();
 }
 
@@ -243,6 +247,24 @@ impl User<'_> {
         self.ok("agent", "spend m2 5 --for a");
     }
 
+    fn follows_the_hint_about_a_stop(&self) {
+        let raise = [
+            "red",
+            "raise",
+            "--scope",
+            "mission:m2",
+            "--reason",
+            "a test",
+        ];
+        self.0.tool(&raise).assert_exit(0, &[]);
+        self.0.wait_until_stops_end("the mission is stopped");
+        let words = ["a stop covers", "redlatch propose reset --cause TEXT"];
+        self.fails("agent", "assign m2 operator", REFUSED, &words);
+        self.0.propose_and_approve(&["reset", "--cause", "TEXT"]);
+        self.ok("agent", "assign m2 operator");
+        self.ok("operator", "assign m2 agent");
+    }
+
     fn follows_hints_about_branches(&self) {
         let branch = |options| format!("branch m2 --cause flaky {options}");
         for (options, code, cause) in [
@@ -324,7 +346,7 @@ impl User<'_> {
         );
     }
 
-    fn proves_files_and_pages(&self) {
+    fn proves_files(&self) {
         let id = self.draft("read = 'status'\nexpected = '2.0'");
         let (claim, status) = (format!("claim {id}"), self.0.file("status", "2.0\nup 1\n"));
         self.follows(
@@ -341,8 +363,10 @@ impl User<'_> {
         self.fails("runner", &verify, REFUSED, &["the runner read `1.9`"]);
         self.0.file("status", "2.0\nup 4\n");
         self.ok("runner", &verify);
+    }
 
-        let site = site_without_pages(2);
+    fn proves_pages(&self) {
+        let (site, server) = site_without_pages(3);
         let id = self.claims(&format!("{site}/@acme/token"), "absent");
         self.fails(
             "runner",
@@ -356,6 +380,22 @@ impl User<'_> {
         assert!(
             self.recorded(&id)
                 .ends_with("404 Not Found without a login")
+        );
+
+        // The same server is now the proxy, and refuses the tunnel.
+        let id = self.claims(&site.replace("http:", "https:"), "2.0");
+        let proxy = [
+            ("HTTPS_PROXY", site.as_str()),
+            ("NO_PROXY", ""),
+            ("no_proxy", ""),
+        ];
+        let verify = format!("verify {id} --host 127.0.0.1");
+        let unreached = self.run_with("runner", &proxy, &verify);
+        unreached.assert_exit(UNAVAILABLE, &["HTTPS_PROXY"]);
+        let requests = server.join().expect("no panic");
+        assert!(
+            requests[2].starts_with("CONNECT 127.0.0.1:"),
+            "{requests:?}"
         );
     }
 
@@ -373,11 +413,13 @@ impl User<'_> {
         let propose = |tool: &mut std::process::Command| {
             tool.env("REDLATCH_DIR", self.0.organism_folder());
             tool.arg("mission").args(new.split(' '));
-            tool.stdout(Stdio::null()).spawn().expect("it starts")
+            tool.stdout(Stdio::null()).stderr(Stdio::piped());
+            tool.spawn().expect("it starts")
         };
         let tools = (drafts..16).map(|_| propose(&mut command(&binary("redlatch"))));
-        for mut tool in tools.collect::<Vec<_>>() {
-            assert!(tool.wait().expect("it ends").success());
+        for tool in tools.collect::<Vec<_>>() {
+            let output = tool.wait_with_output().expect("it ends");
+            assert!(output.status.success(), "{output:?}");
         }
         self.fails("agent", &new, REFUSED, &["16 missions", "close M --draft"]);
         self.ok("agent", "close m3 --draft");
@@ -385,17 +427,21 @@ impl User<'_> {
     }
 }
 
-/// Starts a server on this machine that answers this many requests with 404. Returns its URL.
-fn site_without_pages(requests: usize) -> String {
+/// Starts a server on this machine that answers this many requests with 404. Returns its URL, and
+/// the first line of each request.
+fn site_without_pages(requests: usize) -> (String, JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("bound");
-    std::thread::spawn(move || {
+    let server = std::thread::spawn(move || {
+        let mut first_lines = Vec::new();
         for mut stream in listener.incoming().flatten().take(requests) {
             let mut head = BufReader::new(&stream).lines().map_while(Result::ok);
+            first_lines.extend(head.next());
             assert!(head.any(|line| line.is_empty()), "the request is cut off");
             let answer = b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n";
             stream.write_all(answer).expect("sent");
         }
+        first_lines
     });
-    format!("http://{address}")
+    (format!("http://{address}"), server)
 }

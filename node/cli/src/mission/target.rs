@@ -131,18 +131,22 @@ fn check_listed(host: &str, hosts: &[String]) -> Result<(), Failure> {
     )))
 }
 
+/// The service behind a URL. Without an `authority`, those of the system may have certified it.
+fn service(url: &str, authority: Option<&Path>) -> Result<HttpService, Failure> {
+    if url.starts_with("http://") {
+        return HttpService::local(url).map_err(|error| usage(&error));
+    }
+    let parsed = HttpService::parse_url(url).map_err(|error| usage(&error))?;
+    let connector = match authority {
+        Some(authority) => ExternalConnector::new(authority, None, "http/1.1")?,
+        None => ExternalConnector::with_system_roots(None)?,
+    };
+    Ok(HttpService::new(parsed, connector))
+}
+
 async fn fetch(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
     let url = contract.target.as_str();
-    let service = if url.starts_with("http://") {
-        HttpService::local(url).map_err(|error| usage(&error))?
-    } else {
-        let parsed = HttpService::parse_url(url).map_err(|error| usage(&error))?;
-        let connector = match sources.authority {
-            Some(authority) => ExternalConnector::new(authority, None, "http/1.1")?,
-            None => ExternalConnector::with_system_roots(None)?,
-        };
-        HttpService::new(parsed, connector).through_system_proxy()
-    };
+    let service = service(url, sources.authority)?.through_system_proxy();
     let answer = world::timeout(FETCH_TIMEOUT, service.get()).await;
     let late = || HttpError::NoAnswer(format!("{} s have passed", FETCH_TIMEOUT.as_secs()));
     let answer = answer.unwrap_or_else(|_| Err(late()));
@@ -292,7 +296,12 @@ pub(super) fn expected_value(contract: &ContractV1) -> Digest {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::sync::Arc;
+
     use redlatch_types::records::{ProofMethod, StepPhase};
+    use rustls::pki_types::PrivateKeyDer;
+    use rustls::{ServerConfig, ServerConnection, StreamOwned};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
@@ -452,6 +461,41 @@ mod tests {
             assert_eq!(failure.code, code, "{failure}");
             assert!(failure.to_string().contains(cause), "{failure}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_private_host_is_trusted_only_with_its_authority() {
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("made");
+        let folder = tempfile::tempdir().expect("a folder");
+        let authority = folder.path().join("ca.pem");
+        std::fs::write(&authority, made.cert.pem()).expect("written");
+        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let config = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("versions")
+            .with_no_client_auth()
+            .with_single_cert(vec![made.cert.der().clone()], key);
+        let config = Arc::new(config.expect("a configuration"));
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let url = format!("https://{}/", listener.local_addr().expect("bound"));
+        std::thread::spawn(move || {
+            for stream in listener.incoming().flatten().take(2) {
+                let connection = ServerConnection::new(config.clone()).expect("a connection");
+                let mut stream = StreamOwned::new(connection, stream);
+                let head = BufReader::new(&mut stream).lines();
+                if head.map_while(Result::ok).any(|line| line.is_empty()) {
+                    let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
+                    stream.write_all(answer).expect("sent");
+                }
+            }
+        });
+        let by_system = service(&url, None).expect("the system's authorities");
+        let failure = unanswered(&url, &by_system.get().await.expect_err("unknown"));
+        assert_eq!(failure.code, ExitCode::Refused, "{failure}");
+        assert!(failure.to_string().contains("--authority"), "{failure}");
+        let by_file = service(&url, Some(authority.as_path())).expect("an authority");
+        assert_eq!(by_file.get().await.expect("trusted").status(), 200);
     }
 
     #[test]

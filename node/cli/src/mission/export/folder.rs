@@ -47,7 +47,8 @@ impl RecordFolder {
     /// # Errors
     /// [`Failure`] if the folder cannot be used, or if it has the records of another journal.
     pub(super) fn open(path: &Path, journal: &str, ended: u64) -> Result<RecordFolder, Failure> {
-        file::create_private_folder(path)?;
+        let created = file::create_private_folder(path);
+        created.map_err(|error| Failure::from(error).hint("name a writable folder with --out"))?;
         let lock = lock(path, Lock::Write)?;
         let cursor = match file::read_if_exists(&path.join(CURSOR))? {
             Some(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
