@@ -1,11 +1,14 @@
-//! Runs one scenario on one seed: builds the simulation, runs the scenario and keeps the trace.
+//! Runs one scenario on one seed: builds the simulation, runs the scenario, replays the journal and keeps the
+//! trace.
 
 use std::time::Duration;
 
 use madsim::Config;
 use madsim::runtime::Runtime;
+use redlatch_journal::replay::decide_again;
 
 use crate::disk::DiskBug;
+use crate::liveness::all_leaves;
 use crate::planted::Plant;
 use crate::scenarios::{Options, Scenario};
 use crate::seed::Seed;
@@ -36,6 +39,7 @@ pub fn run(seed: Seed, scenario: &Scenario, options: &Options, trace: Trace) -> 
         let nodes = options.nodes.unwrap_or(scenario.nodes);
         let mut world = World::new(seed, nodes, scenario, trace.clone(), disk_bug);
         let verdict = (scenario.run)(&mut world, options).await;
+        let verdict = verdict.and_then(|counts| replay_journal(&world).map(|()| counts));
         if verdict.is_err() {
             world.log_states();
         }
@@ -48,6 +52,23 @@ pub fn run(seed: Seed, scenario: &Scenario, options: &Options, trace: Trace) -> 
             trace,
         }
     })
+}
+
+/// Passes the longest journal of a running node through the code of `journal verify`.
+fn replay_journal(world: &World) -> Result<(), Failure> {
+    let running = world.seats().filter_map(|seat| seat.raft());
+    let complete = running.filter(|raft| raft.metrics().leaves_missing == 0);
+    let longest = complete.max_by_key(|raft| raft.applied_position().size);
+    let raft =
+        longest.ok_or_else(|| Failure::Unexpected("no running node has every leaf".to_owned()))?;
+    let leaves = all_leaves(&raft).map_err(|fault| Failure::Unexpected(fault.to_string()))?;
+    decide_again(&leaves)
+        .map(drop)
+        .map_err(|(position, fault)| {
+            Failure::Unexpected(format!(
+                "no backup of this journal would verify: leaf {position} is bad: {fault}"
+            ))
+        })
 }
 
 /// The last line of the trace.
