@@ -9,6 +9,8 @@ use crate::source::{self, Source, indent, mentions};
 
 const CORE: &str = "raft/core/src/";
 const DECIDE: &str = "raft/core/src/decide";
+/// The file with the dispatch. Other files match on commands for other reasons.
+const DISPATCH_FILE: &str = "raft/core/src/decide/mod.rs";
 
 /// A function of the core, with its production code.
 struct Function<'a> {
@@ -119,6 +121,7 @@ fn unfenced(sources: &[Source]) -> Vec<Finding> {
     }
     let dispatch: String = deciding
         .iter()
+        .filter(|source| source.path == DISPATCH_FILE)
         .flat_map(|source| source.production())
         .flat_map(|(_, code)| [code, "\n"])
         .collect();
