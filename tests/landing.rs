@@ -82,7 +82,7 @@ fn the_demo_runs_to_its_end_and_matches_the_readme() {
 #[test]
 fn two_stricter_verifiers_refuse_by_their_rule_and_their_findings_show_it() {
     let folder = StateFolder::new("strict");
-    let answer = demo(&folder, &["--strict", "2"]);
+    let answer = demo(&folder, &["--strict", "2", "--keep"]);
     assert_eq!(answer.code, Some(0), "{answer:#?}");
     let expected = [
         "v3 REJECT",
@@ -99,7 +99,7 @@ fn two_stricter_verifiers_refuse_by_their_rule_and_their_findings_show_it() {
 #[test]
 fn the_mission_demo_advances_only_on_proof_and_frees_the_slot() {
     let folder = StateFolder::new("mission-demo");
-    let answer = demo(&folder, &["--mission"]);
+    let answer = demo(&folder, &["--mission", "--keep"]);
     assert_eq!(answer.code, Some(0), "{answer:#?}");
     let expected = [
         "m1 opened",
