@@ -229,6 +229,17 @@ fn a_policy_decides_only_what_its_clause_and_receipts_cover() {
     assert_eq!(organism.head(), Some(commit));
 }
 
+/// Checks that an effector claims nothing while the actuator is down. Returns its later claim.
+fn claim_after_outage(organism: &Organism, claim: impl Fn() -> Answer) -> Answer {
+    organism.suspend("actuator");
+    claim().assert_exit(UNAVAILABLE, &["hold_line_missing", "effect claim again"]);
+    assert_eq!(organism.last_leaf("effect_claimed"), None);
+    organism.resume("actuator");
+    eventually("the actuator permits again", STEP_TIMEOUT, || {
+        Some(claim()).filter(|it| it.code != Some(UNAVAILABLE))
+    })
+}
+
 #[test]
 fn a_release_is_approved_by_a_person_and_claimed_once() {
     let mut organism = Organism::start("release");
@@ -274,7 +285,7 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
     );
     let approved = organism.approve("approver", &first);
     assert_eq!(approved.json()["stage"], "committed", "{approved:#?}");
-    let claimed = claim(&first);
+    let claimed = claim_after_outage(&organism, || claim(&first));
     assert_eq!(claimed.code, Some(0), "{claimed:#?}");
     assert_eq!(claimed.json()["new"], "aa01");
     assert_eq!(
