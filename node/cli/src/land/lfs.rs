@@ -16,8 +16,8 @@ const VERSIONS: [&str; 2] = [
     "version https://git-lfs.github.com/spec/v1",
     "version https://hawser.github.com/spec/v1",
 ];
-/// Selects the blobs that are small enough to be a pointer.
-const SMALL_BLOBS: &str = "--filter=combine:blob:limit=1024+object:type=blob";
+/// Leaves out the blobs that are too large to be a pointer.
+const SMALL_BLOBS: &str = "--filter=blob:limit=1024";
 /// Most object ids on one command line.
 const IDS_PER_CALL: usize = 512;
 /// Git LFS finds the server of a path only if a remote has that path. The remote exists only for the call.
@@ -123,15 +123,19 @@ fn pointers<'a>(
         "--objects",
         "--no-object-names",
         SMALL_BLOBS,
-        "--filter-provided-objects",
         "--missing=allow-any",
         "--ignore-missing",
         "--stdin",
     ];
     let range = range.join("\n") + "\n";
-    let blobs = plan.git.run_with_input(&list, range.as_bytes())?;
+    let objects = plan.git.run_with_input(&list, range.as_bytes())?;
+    // Before 2.32, `rev-list` cannot leave out commits and trees.
+    let kinds = ["cat-file", "--batch-check=%(objecttype) %(objectname)"];
+    let kinds = plan.git.run_with_input(&kinds, &objects)?;
+    let lines = kinds.split_inclusive(|byte| *byte == b'\n');
+    let blobs: Vec<&[u8]> = lines.filter_map(|it| it.strip_prefix(b"blob ")).collect();
     let batch = ["cat-file", "--batch=%(objectsize)"];
-    let contents = plan.git.run_with_input(&batch, &blobs)?;
+    let contents = plan.git.run_with_input(&batch, &blobs.concat())?;
     ids_in(&contents).ok_or(GitError::Unreadable("cat-file"))
 }
 
