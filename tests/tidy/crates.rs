@@ -319,6 +319,16 @@ fn stopping_crates_do_not_depend_on_permitting_crates() {
 }
 
 #[test]
+fn services_without_outside_calls_have_no_client_for_them() {
+    for owner in ["redlatch-actuator", "redlatch-sentinel", "redlatch-node"] {
+        assert_no_findings(
+            reached(owner, &tree_of(owner), &["reqwest", "rustls-native-certs"]),
+            "Only the tool and the verifier may ask for the feature outside-http.",
+        );
+    }
+}
+
+#[test]
 fn refused_packages_are_not_locked() {
     let lock = source::read(&redlatch_tests::repository(), "Cargo.lock");
     assert!(
