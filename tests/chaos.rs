@@ -10,7 +10,6 @@
 //!
 //! The module `outages` takes single processes away instead.
 
-#[path = "chaos/outages.rs"]
 mod outages;
 
 use std::collections::BTreeMap;

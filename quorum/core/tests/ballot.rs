@@ -1,9 +1,5 @@
 //! Tests complete ballots, from the packets to the journal's decision.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
-mod world;
-
 use redlatch_ballot::coordinator::{Abstention, AnswerFault, Request};
 use redlatch_ballot::messages::*;
 use redlatch_ballot::tally::TallyFault;
@@ -14,8 +10,10 @@ use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
 use redlatch_types::records::*;
 use redlatch_types::sign::{Record, preimage, verify};
 use redlatch_types::*;
-use world::journal::{SENTINEL, VERIFIERS, key};
-use world::*;
+
+use crate::world;
+use crate::world::journal::{SENTINEL, VERIFIERS, key};
+use crate::world::*;
 
 #[test]
 fn the_journal_accepts_a_decision_of_four_verifiers() {

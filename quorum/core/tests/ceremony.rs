@@ -1,9 +1,5 @@
 //! Tests the key ceremony: complete, interrupted, and with forged messages.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
-mod world;
-
 use redlatch_ballot::messages::*;
 use redlatch_ballot::records::*;
 use redlatch_ballot::*;
@@ -11,8 +7,10 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use world::journal::{AGENT, VERIFIERS, key};
-use world::*;
+
+use crate::world;
+use crate::world::journal::{AGENT, VERIFIERS, key};
+use crate::world::*;
 
 struct TestCeremony {
     terms: Terms,

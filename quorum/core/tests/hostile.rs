@@ -1,10 +1,5 @@
 //! Tests a verifier against hostile coordinators and peers.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
-mod tampers;
-mod world;
-
 use redlatch_ballot::coordinator::AnswerFault;
 use redlatch_ballot::messages::*;
 use redlatch_ballot::tally::TallyFault;
@@ -13,9 +8,10 @@ use redlatch_ballot::verifier::{ISSUES_MAX, SESSIONS_OPEN_MAX};
 use redlatch_ballot::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use tampers::{StolenKeys, no_subsets, resign, tampers};
-use world::journal::{AGENT, SENTINEL, VERIFIERS, key};
-use world::*;
+
+use crate::tampers::{StolenKeys, no_subsets, resign, tampers};
+use crate::world::journal::{AGENT, SENTINEL, VERIFIERS, key};
+use crate::world::*;
 
 fn first_three() -> Subset {
     Subset::without(4).unwrap()

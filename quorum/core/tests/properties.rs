@@ -8,10 +8,6 @@
 //! - A verifier casts one vote and opens one sheet for each intent.
 //! - A verifier releases a share only after the sheet is on its disk.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
-
-mod world;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -20,7 +16,8 @@ use redlatch_ballot::verifier::Evaluation;
 use redlatch_ballot::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use world::*;
+
+use crate::world::*;
 
 #[derive(Debug, Clone)]
 enum Act {

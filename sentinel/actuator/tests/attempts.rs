@@ -1,14 +1,6 @@
 //! Tests attempts: they follow from the latch, are signed only after the proof of their storage,
 //! and end only with a proof.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod bench;
-
-use bench::world::{
-    ACTUATOR, AGENT, MAIN, MINUTE, START, World, approvals, digest, journal, key, prove, subject,
-};
-use bench::{Actuator, Submitted, verifier};
 use redlatch_actuator::SafetyCommand;
 use redlatch_actuator::attempts::{Alarm, AttemptV1, Effect, LatchRefused, Stage};
 use redlatch_types::command::RawCommand;
@@ -16,6 +8,12 @@ use redlatch_types::event::{Accepted, ChainPlace, Event};
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::*;
 use redlatch_types::*;
+
+use crate::bench;
+use crate::bench::world::{
+    ACTUATOR, AGENT, MAIN, MINUTE, START, World, approvals, digest, journal, key, prove, subject,
+};
+use crate::bench::{Actuator, Submitted, verifier};
 
 /// A journal with one pending latch on `agent`, and an actuator that does not know of it.
 fn setup_with_latch() -> (World, journal::Outbox, LatchNumber, Actuator) {

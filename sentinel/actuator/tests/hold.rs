@@ -1,14 +1,5 @@
 //! Tests HOLD: a RED raises it at once, restarts keep it, and only a proof lowers it.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod bench;
-
-use bench::world::{
-    AGENT, MAIN, SENTINEL, START, Sentinel, World, digest, journal, key, request, subject,
-    with_verbs,
-};
-use bench::{Actuator, verifier};
 use redlatch_actuator::hold::{
     Answer, BEAT_AGE_MAX_MS, Cause, Denial, Effect, HELD_MAX, Hold, LiveGrounds, NotNarrowed,
     SeenV1,
@@ -21,6 +12,13 @@ use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::BeatCounter;
+
+use crate::bench;
+use crate::bench::world::{
+    AGENT, MAIN, SENTINEL, START, Sentinel, World, digest, journal, key, request, subject,
+    with_verbs,
+};
+use crate::bench::{Actuator, verifier};
 
 /// A journal, a sentinel and an actuator that holds nothing.
 struct Bench {

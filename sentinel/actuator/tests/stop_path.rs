@@ -7,14 +7,8 @@
 //!                          └──────events──▶ outbox ──acknowledgement──▶ journal
 //! ```
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod bench;
-
 use std::collections::BTreeMap;
 
-use bench::world::{MAIN, SENTINEL, Sentinel, World, approvals, key, request, subject};
-use bench::{Actuator, Submitted, latch_of, verifier};
 use proptest::prelude::*;
 use redlatch_actuator::hold::{Answer, Denial};
 use redlatch_types::command::RawCommand;
@@ -23,6 +17,9 @@ use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::BeatCounter;
 use redlatch_watch::outbox::{Delivery, Head, Memory, Receiver};
+
+use crate::bench::world::{MAIN, SENTINEL, Sentinel, World, approvals, key, request, subject};
+use crate::bench::{Actuator, Submitted, latch_of, verifier};
 
 /// A message in transit.
 #[derive(Debug, Clone)]

@@ -1,9 +1,5 @@
 //! Tests alarms: which two heads stop everything, who may report them, and how often.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
@@ -12,7 +8,8 @@ use redlatch_types::*;
 use redlatch_watch::Alarms;
 use redlatch_watch::alarms::{ALARMS_KEPT_MAX, AlarmsV1, NoAlarm, Watched, cause};
 use redlatch_watch::causes::{Causes, Trip};
-use world::*;
+
+use crate::world::*;
 
 const VERIFIER: u8 = 20;
 const WITNESS: u8 = 30;

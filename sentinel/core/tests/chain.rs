@@ -1,16 +1,13 @@
 //! Tests that every change of a stored or delivered chain is detected, and that a signature is
 //! valid for one kind of record only.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{
     ChainFault, Corrupt, Effect, Found, Head, Outbox, Owner, verify_chain,
 };
-use world::*;
+
+use crate::world::*;
 
 fn scope() -> redlatch_types::Scope {
     World::new().scope()

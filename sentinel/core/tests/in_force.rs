@@ -1,17 +1,14 @@
 //! Tests that a follower of the journal computes the same terms in force as the journal itself.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use redlatch_types::event::{Event, Ground, GroundCause};
 use redlatch_types::in_force::{Applied, InForceV1, NotApplied};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::Officers;
-use world::journal::{self, ROOT};
-use world::*;
+
+use crate::world::journal::{self, ROOT};
+use crate::world::*;
 
 fn genesis(world: &World) -> GenesisV1 {
     let Event::Bootstrapped(genesis, _) = &world.events[0] else {

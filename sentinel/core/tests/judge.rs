@@ -1,9 +1,5 @@
 //! Tests rules and verdicts: the answer to each frozen intent, and what the judge remembers.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use std::collections::BTreeSet;
 
 use redlatch_types::command::RawCommand;
@@ -16,7 +12,8 @@ use redlatch_watch::outbox::{Health, OutboxStatus, StandingV1};
 use redlatch_watch::rules::{Condition, Epochs, Limit, Outcome, Quota, TripScope, Tripwire};
 use redlatch_watch::verdict::{Effect, FreezeFacts, Identity, Judge, Silence, Stage, VerdictIds};
 use redlatch_watch::{RedCall, Rules};
-use world::*;
+
+use crate::world::{self, *};
 
 const SOUND_OUTBOX: OutboxStatus<'static> = OutboxStatus {
     health: Health::Sound,

@@ -1,9 +1,5 @@
 //! Tests that the intents of one subject raise the autonomy epoch only once.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use std::collections::BTreeSet;
 
 use redlatch_types::event::Event;
@@ -13,7 +9,8 @@ use redlatch_types::*;
 use redlatch_watch::rules::{Condition, Epochs, TripScope, Tripwire};
 use redlatch_watch::verdict::{Effect, FreezeFacts, Identity, Judge, VerdictIds};
 use redlatch_watch::{RedCall, Rules};
-use world::*;
+
+use crate::world::*;
 
 fn tripwire(scope: TripScope, verb: NegativeVerb) -> Tripwire {
     Tripwire {

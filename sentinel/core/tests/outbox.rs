@@ -1,9 +1,5 @@
 //! Tests the outbox: it loses and reorders no RED, stays bounded, and detects a rollback.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
@@ -17,7 +13,8 @@ use redlatch_watch::outbox::{
     RETRY_FIRST_MS, RETRY_MAX_MS, Receiver, STANDING_MAX,
 };
 use redlatch_watch::{BeatCounter, Health};
-use world::*;
+
+use crate::world::*;
 
 fn scope() -> redlatch_types::Scope {
     World::new().scope()

@@ -1,13 +1,12 @@
 //! Tests test pulses: when one is due, and which proof counts.
 
-mod world;
-
 use redlatch_types::event::Event;
 use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, PROOF_TEST_EVERY_MS};
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::pulse::{PULSE_AGAIN_MS, Pulses, clock_skew};
-use world::*;
+
+use crate::world::*;
 
 /// Shows the leaf of a pulse. The journal took the pulse at `known_at`.
 fn show_proof(pulses: &mut Pulses, as_of: u64, known_at: u64) {

@@ -1,16 +1,13 @@
 //! Tests the sentinel's part of a recovery: the new journal latches every RED in force, and its
 //! leaves alone lead to the terms in force.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{Delivery, Receiver};
-use world::recovery::*;
-use world::*;
+
+use crate::world::recovery::*;
+use crate::world::*;
 
 /// The REDs that a delivery brings to the nodes.
 fn to_nodes(deliveries: &[Delivery]) -> RawCommand {

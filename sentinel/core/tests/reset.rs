@@ -1,10 +1,6 @@
 //! Tests resets: when one gets a GREEN, how it ends a standing RED, and what happens if the cause
 //! is still present.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -22,7 +18,8 @@ use redlatch_watch::verdict::{
     VerdictIds,
 };
 use redlatch_watch::{RedCall, Rules};
-use world::*;
+
+use crate::world::*;
 
 fn rules(when: Vec<Condition>) -> Rules {
     let resource = |realm: &str, prefix: &str| ResourceScope {

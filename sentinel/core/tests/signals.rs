@@ -1,9 +1,5 @@
 //! Tests signals: values out of bounds, stale signals, and who may report them.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
-mod world;
-
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
@@ -17,7 +13,8 @@ use redlatch_watch::causes::{CAUSES_MAX, CausesV1, Trip};
 use redlatch_watch::outbox::RedRequest;
 use redlatch_watch::rules::Outcome;
 use redlatch_watch::signals::{Reading, ReportRefused, Signal, Signals, WhenSilent};
-use world::*;
+
+use crate::world::*;
 
 fn signal(name: &str) -> Signal {
     Signal {

@@ -1,0 +1,33 @@
+//! Tests on real processes. They form one program, so the product is linked once.
+
+mod backup;
+mod bad_input;
+mod ballots;
+mod bench;
+mod certificates;
+mod chaos;
+mod clients;
+mod cluster;
+mod console;
+mod disk;
+mod durability;
+mod explain;
+mod founding;
+mod governance;
+mod hold_line;
+mod hostile;
+mod keys;
+mod landing;
+mod missions;
+mod private_memory;
+mod receipts;
+mod recover;
+mod red;
+mod released;
+mod roles;
+mod root;
+mod roster;
+mod runbook;
+mod stops;
+mod undo;
+mod witnesses;
