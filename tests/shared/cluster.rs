@@ -59,9 +59,7 @@ impl Cluster {
         let mut init = command(&binary("redlatch"));
         let initialized = Answer::of(init.args(["init", "--dev"]).arg(&organism));
         initialized.assert_exit(0, &["DEVELOPMENT"]);
-        let nodes = configurations(&organism.join("nodes"), "node.toml");
-        let clients = configurations(&organism.join("clients"), "client.toml");
-        move_ports(nodes.chain(clients));
+        move_ports(&organism);
         cluster
     }
 
@@ -250,11 +248,12 @@ impl Cluster {
     }
 }
 
-/// Replaces every port in these configurations by a [free one](free_port). Equal ports stay
-/// equal.
-pub(crate) fn move_ports(configurations: impl IntoIterator<Item = PathBuf>) {
+/// Replaces every port in the configurations of an organism by a [free one](free_port). Equal ports
+/// stay equal.
+pub(crate) fn move_ports(organism: &Path) {
     let mut new_ports: BTreeMap<String, u16> = BTreeMap::new();
-    for path in configurations {
+    let files = files_below(organism).into_iter();
+    for path in files.filter(|it| it.extension().is_some_and(|it| it == "toml")) {
         let text = std::fs::read_to_string(&path).expect("`redlatch init` creates it");
         // Each part after the first begins with a port.
         let mut parts = text.split(LOOPBACK);
@@ -269,10 +268,15 @@ pub(crate) fn move_ports(configurations: impl IntoIterator<Item = PathBuf>) {
     }
 }
 
-/// The configurations `file` in the folders below `parent`.
-fn configurations(parent: &Path, file: &'static str) -> impl Iterator<Item = PathBuf> + use<> {
-    let folders = std::fs::read_dir(parent).expect("`redlatch init` creates it");
-    folders.map(move |folder| folder.expect("readable").path().join(file))
+/// All files in a folder and in the folders below it.
+pub(crate) fn files_below(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).expect("readable");
+    let paths = entries.map(|entry| entry.expect("readable").path());
+    let files = paths.flat_map(|path| match path.is_dir() {
+        true => files_below(&path),
+        false => vec![path],
+    });
+    files.collect()
 }
 
 /// Reserves a port until the test ends. The reserving socket never listens. So a process of the test

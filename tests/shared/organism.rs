@@ -17,7 +17,7 @@ use redlatch_types::records::GenesisV1;
 use rustix::process::Signal;
 
 use crate::author::{Author, git};
-use crate::cluster::{STEP_TIMEOUT, move_ports};
+use crate::cluster::{STEP_TIMEOUT, files_below, move_ports};
 use crate::home::{self, Home};
 use crate::process::{Answer, Process, command, page};
 use crate::steps::Failpoints;
@@ -125,6 +125,7 @@ impl Organism {
         let mut init = command(&binary("redlatch"));
         init.args(["init", "--dev"]).arg(organism.organism_folder());
         Answer::of(&mut init).assert_exit(0, &["DEVELOPMENT"]);
+        move_ports(&organism.organism_folder());
         organism.start_all();
         eventually("a quorum key", STEP_TIMEOUT, || {
             let status = organism.tool(&["-o", "json", "status"]);
@@ -153,29 +154,18 @@ impl Organism {
     fn adopt_paths_and_ports(&self) {
         let folder = self.folder.path().display().to_string();
         let tool = binary("redlatch").display().to_string();
-        let mut folders = vec![self.organism_folder()];
-        let mut configurations = Vec::new();
-        while let Some(next) = folders.pop() {
-            for entry in std::fs::read_dir(next).expect("readable") {
-                let path = entry.expect("readable").path();
-                if path.is_dir() {
-                    folders.push(path);
-                    continue;
-                }
-                let Ok(text) = std::fs::read_to_string(&path) else {
-                    continue;
-                };
-                if text.contains(EARLIER_FOLDER) || text.contains(EARLIER_TOOL) {
-                    let text = text.replace(EARLIER_FOLDER, &folder);
-                    let text = text.replace(EARLIER_TOOL, &tool);
-                    std::fs::write(&path, text).expect("the folder of this test is writable");
-                }
-                if path.extension().is_some_and(|it| it == "toml") {
-                    configurations.push(path);
-                }
+        for path in files_below(&self.organism_folder()) {
+            let Ok(text) = std::fs::read_to_string(&path) else {
+                continue;
+            };
+            let new = text
+                .replace(EARLIER_FOLDER, &folder)
+                .replace(EARLIER_TOOL, &tool);
+            if new != text {
+                std::fs::write(&path, new).expect("the folder of this test is writable");
             }
         }
-        move_ports(configurations);
+        move_ports(&self.organism_folder());
     }
 
     /// The path of a file next to the organism's folder.
