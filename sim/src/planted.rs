@@ -63,23 +63,19 @@ pub struct Planted {
     pub plant: Plant,
     /// The scenario that provokes it.
     pub scenario: &'static str,
-    /// The first seed, counted from 1, on which it is found.
-    pub seed: u64,
     /// The invariant that must find it.
     pub invariant: &'static str,
 }
 
-/// Builds the table. A row has the defect, its name, its description, the scenario, the seed and the
-/// invariant.
+/// Builds the table. A row has the defect, its name, its description, the scenario and the invariant.
 macro_rules! planted {
-    ($($plant:ident $(($bug:expr))? $name:literal: $what:literal, $scenario:literal $seed:literal => $invariant:literal;)*) => {
+    ($($plant:ident $(($bug:expr))? $name:literal: $what:literal, $scenario:literal => $invariant:literal;)*) => {
         /// All planted faults.
         pub const ALL: &[Planted] = &[$(Planted {
             name: $name,
             what: $what,
             plant: Plant::$plant $(($bug))?,
             scenario: $scenario,
-            seed: $seed,
             invariant: $invariant,
         }),*];
     };
@@ -87,141 +83,141 @@ macro_rules! planted {
 
 planted! {
     Disk(DiskBug::AppendUnsynced) "append-unsynced": "a node acknowledges appends to its log and never syncs them",
-        "all_nodes_lose_unsynced_pages_at_once" 1 => "committed_immutable";
+        "all_nodes_lose_unsynced_pages_at_once" => "committed_immutable";
     Disk(DiskBug::AppendAnsweredEarly) "append-answered-early": "a node acknowledges appends 300 ms before it syncs them",
-        "all_nodes_lose_unsynced_pages_at_once" 2 => "committed_immutable";
+        "all_nodes_lose_unsynced_pages_at_once" => "committed_immutable";
     Disk(DiskBug::VoteUnsynced) "vote-unsynced": "a node answers with its vote and never syncs it",
-        "voter_loses_power" 1 => "vote_monotone";
+        "voter_loses_power" => "vote_monotone";
     Disk(DiskBug::LeavesDropped) "leaves-dropped": "one node drops some leaves of applied entries",
-        "calm" 1 => "acked_never_lost";
+        "calm" => "acked_never_lost";
     Party(PartyDiskBug::Verifier) "verifier-unsynced": "a verifier's disk loses its last commit at each crash",
-        "ballots_broken_off" 1 => "sheet_opened_once";
+        "ballots_broken_off" => "sheet_opened_once";
     StatusWithoutReadPoint "status-without-read-point": "a node answers from its applied state without a read point",
-        "deposed_leader_status" 1 => "permission_reads_never_stale";
+        "deposed_leader_status" => "permission_reads_never_stale";
 
     Node(Node::VoteGivenTwice) "vote-given-twice": "a node votes for a second candidate in the same term",
-        "split_votes" 1 => "election_safety";
+        "split_votes" => "election_safety";
     Node(Node::ShortLogElected) "short-log-elected": "a node votes for a candidate that lacks committed entries",
-        "split_votes" 2 => "leader_completeness";
+        "split_votes" => "leader_completeness";
     Node(Node::StartFromSnapshot) "start-from-snapshot": "a restarted node does not replay its log",
-        "leader_killed" 1 => "applied_monotone";
+        "leader_killed" => "applied_monotone";
     Node(Node::OutcomesForgotten) "outcomes-forgotten": "a restarted node does not rebuild the first answers to commands",
-        "leader_killed" 1 => "state_roots_equal";
+        "leader_killed" => "state_roots_equal";
     Node(Node::OneCosigner) "one-cosigner": "one cosignature is enough for a head with receipts",
-        "calm" 1 => "receipts_never_contradict";
+        "calm" => "receipts_never_contradict";
     Node(Node::ProofReversed) "proof-reversed": "an inclusion proof has its hashes in the wrong order",
-        "calm" 1 => "receipts_never_contradict";
+        "calm" => "receipts_never_contradict";
     Node(Node::CosignedUnderRed) "cosigned-under-red": "a node that holds a RED still cosigns positive markers",
-        "hostile_coordinator" 2 => "held_reds_withhold_cosignatures";
+        "hostile_coordinator" => "held_reds_withhold_cosignatures";
     Node(Node::AnyTickCounts) "any-tick-counts": "nodes accept ticks that do not advance state time",
-        "leader_holds_time_back" 1 => "time_goes_on";
+        "leader_holds_time_back" => "time_goes_on";
     Node(Node::SnapshotOfOne) "snapshot-of-one": "a node accepts a snapshot whose head only the sender has signed",
-        "leader_forges_snapshots" 1 => "state_roots_equal";
+        "leader_forges_snapshots" => "state_roots_equal";
     Node(Node::AnyMembership) "any-membership": "a node accepts a membership from the leader that follows from no roster",
-        "leader_forges_memberships" 1 => "committed_immutable";
+        "leader_forges_memberships" => "committed_immutable";
 
     Verifier(Verifier::VoteForgotten) "vote-forgotten": "a restarted verifier does not look for its earlier vote",
-        "ballots_broken_off" 1 => "verifier_votes_once";
+        "ballots_broken_off" => "verifier_votes_once";
     Verifier(Verifier::SheetForgotten) "sheet-forgotten": "a verifier does not store which seal sheet it has opened",
-        "ballots_broken_off" 1 => "sheet_opened_once";
+        "ballots_broken_off" => "sheet_opened_once";
     Verifier(Verifier::NonceDerived) "nonce-derived": "a verifier derives nonces from the vote alone",
-        "ballots_broken_off" 1 => "nonce_once";
+        "ballots_broken_off" => "nonce_once";
     Verifier(Verifier::AnyHistoryWitnessed) "any-history-witnessed": "a witness cosigns a head of any history",
-        "leader_tells_two_histories" 1 => "one_history_is_signed";
+        "leader_tells_two_histories" => "one_history_is_signed";
     Actuator(Actuator::DeadAttemptKept) "dead-attempt-kept": "the actuator repeats an attempt for ever after its epoch has ended",
-        "organism_faults" 1 => "red_reaches_terminal";
+        "organism_faults" => "red_reaches_terminal";
     Gate(Gate::NodesUnasked) "nodes-unasked": "a gate does not ask the nodes about stops before an effect",
-        "gate_under_stops" 1 => "gates_obey_latches";
+        "gate_under_stops" => "gates_obey_latches";
     Gate(Gate::ActuatorUnasked) "actuator-unasked": "a gate does not ask the actuator",
-        "gate_under_stops" 2 => "gates_obey_holds";
+        "gate_under_stops" => "gates_obey_holds";
     Gate(Gate::PushThoughtGone) "push-thought-gone": "a gate treats a push as ended although it can still move its ref",
-        "gate_under_stops" 1 => "outcomes_are_true";
+        "gate_under_stops" => "outcomes_are_true";
 
     Journal(Journal::SubjectUnfenced) "subject-unfenced": "a RED on a subject stops nothing",
-        "calm" 2 => "nothing_positive_after_latch";
+        "calm" => "nothing_positive_after_latch";
     Journal(Journal::FreezeUnseen) "freeze-unseen": "the journal decides in a frozen scope once the stop is complete",
-        "hostile_coordinator" 1 => "nothing_positive_after_latch";
+        "hostile_coordinator" => "nothing_positive_after_latch";
     Journal(Journal::RedLatchedAgain) "red-latched-again": "the journal does not recognise a repeat of the last RED",
-        "calm" 1 => "red_never_lost";
+        "calm" => "red_never_lost";
     Journal(Journal::UnreadableRedIgnored) "unreadable-red-ignored": "an unreadable RED latches nothing",
-        "hostile_coordinator" 1 => "red_never_lost";
+        "hostile_coordinator" => "red_never_lost";
     Journal(Journal::GapStopsItsScopeOnly) "gap-stops-its-scope-only": "a RED after a gap stops only its own scope",
-        "hostile_coordinator" 1 => "gaps_stop_everything";
+        "hostile_coordinator" => "gaps_stop_everything";
     Journal(Journal::AnyReadingCounts) "any-reading-counts": "a tick accepts clock readings of an earlier tick",
-        "hostile_coordinator" 1 => "ticks_are_read_anew";
+        "hostile_coordinator" => "ticks_are_read_anew";
     Journal(Journal::RepeatRefused) "repeat-refused": "the journal refuses a repeated command that it has carried out",
-        "deposed_leader_status" 16 => "refused_never_happens";
+        "deposed_leader_status" => "refused_never_happens";
     Journal(Journal::RepeatRefused) "repeat-answered-anew": "a repeated command gets another answer",
-        "hostile_coordinator" 1 => "answers_repeat";
+        "hostile_coordinator" => "answers_repeat";
     Journal(Journal::CallerFromTheBody) "caller-from-the-body": "the journal takes the caller's name from the command",
-        "hostile_coordinator" 1 => "callers_have_signed";
+        "hostile_coordinator" => "callers_have_signed";
     Journal(Journal::AnyIngressServes) "any-ingress-serves": "recovery may propose a landing",
-        "hostile_coordinator" 1 => "callers_have_signed";
+        "hostile_coordinator" => "callers_have_signed";
     Journal(Journal::GreenUnchecked) "green-unchecked": "the journal does not check who signed GREEN, and for which intent",
-        "hostile_coordinator" 1 => "green_before_decisions";
+        "hostile_coordinator" => "green_before_decisions";
     Journal(Journal::VerdictBeforeTheFreeze) "verdict-before-the-freeze": "a GREEN from before the freeze is accepted",
-        "hostile_coordinator" 1 => "green_before_decisions";
+        "hostile_coordinator" => "green_before_decisions";
     Journal(Journal::VotesOutsideTheSheet) "votes-outside-the-sheet": "votes count that are not on the seal sheet",
-        "hostile_coordinator" 1 => "decisions_rest_on_votes";
+        "hostile_coordinator" => "decisions_rest_on_votes";
     Journal(Journal::DecisionBelieved) "decision-believed": "the journal trusts the quorum's record without rebuilding it",
-        "hostile_coordinator" 1 => "decisions_rest_on_votes";
+        "hostile_coordinator" => "decisions_rest_on_votes";
     Journal(Journal::DissentHidden) "dissent-hidden": "the leaf of the decision lacks a dissent",
-        "hostile_coordinator" 1 => "decisions_rest_on_votes";
+        "hostile_coordinator" => "decisions_rest_on_votes";
     Journal(Journal::QuorumCalledHuman) "quorum-called-human": "a quorum's ratification is called human",
-        "hostile_coordinator" 1 => "decisions_rest_on_votes";
+        "hostile_coordinator" => "decisions_rest_on_votes";
     Journal(Journal::DeclineApproves) "decline-approves": "a person who declines counts as a person who approves",
-        "persons_disagree" 1 => "persons_decide";
+        "persons_disagree" => "persons_decide";
     Journal(Journal::DecidedTwice) "decided-twice": "the journal decides an intent a second time",
-        "hostile_coordinator" 1 => "one_effect_per_capability";
+        "hostile_coordinator" => "one_effect_per_capability";
     Journal(Journal::DecidedTwice) "life-begun-anew": "a new leader decides an intent again, which extends its lifetime",
-        "life_across_leaders" 1 => "one_effect_per_capability";
+        "life_across_leaders" => "one_effect_per_capability";
     Journal(Journal::EffectClaimedAgain) "effect-claimed-again": "one marker permits two effects",
-        "hostile_coordinator" 1 => "one_effect_per_capability";
+        "hostile_coordinator" => "one_effect_per_capability";
     Journal(Journal::AnyCapabilityPrepares) "any-capability-prepares": "a capability prepares another intent",
-        "hostile_coordinator" 1 => "steps_in_order";
+        "hostile_coordinator" => "steps_in_order";
     Journal(Journal::OutcomeOfAnyMarker) "outcome-of-any-marker": "an outcome is accepted under another marker",
-        "hostile_coordinator" 1 => "steps_in_order";
+        "hostile_coordinator" => "steps_in_order";
     Journal(Journal::PreparedIsEnough) "prepared-is-enough": "a prepared transaction commits without another check",
-        "hostile_coordinator" 1 => "nothing_after_its_end";
+        "hostile_coordinator" => "nothing_after_its_end";
     Journal(Journal::ClaimedAfterItsTime) "claimed-after-its-time": "an effect is claimed after its deadline",
-        "hostile_coordinator" 1 => "nothing_after_its_end";
+        "hostile_coordinator" => "nothing_after_its_end";
     Journal(Journal::EpochUnfenced) "epoch-unfenced": "a stop does not void permissions from before it",
-        "hostile_coordinator" 1 => "epochs_fence";
+        "hostile_coordinator" => "epochs_fence";
     Journal(Journal::AnybodyActuates) "anybody-actuates": "any key can start a stop",
-        "hostile_coordinator" 1 => "one_stop_per_latch";
+        "hostile_coordinator" => "one_stop_per_latch";
     Journal(Journal::AttemptSpentTwice) "attempt-spent-twice": "one attempt at a stop is prepared twice",
-        "hostile_coordinator" 1 => "one_stop_per_latch";
+        "hostile_coordinator" => "one_stop_per_latch";
     Journal(Journal::LatchHasTwoStops) "latch-has-two-stops": "a latch takes another attempt after its stop",
-        "hostile_coordinator" 1 => "one_stop_per_latch";
+        "hostile_coordinator" => "one_stop_per_latch";
     Journal(Journal::EpochNotPublished) "epoch-not-published": "a stop does not raise the epoch",
-        "hostile_coordinator" 1 => "one_stop_per_latch";
+        "hostile_coordinator" => "one_stop_per_latch";
     Journal(Journal::ClosedBeforeItsEnd) "closed-before-its-end": "the sentinel can acknowledge a stop before it is complete",
-        "hostile_coordinator" 1 => "one_stop_per_latch";
+        "hostile_coordinator" => "one_stop_per_latch";
     Journal(Journal::SlotTakenTwice) "slot-taken-twice": "a mission opens although another one has the slot",
-        "missions" 1 => "one_mission_works";
+        "missions" => "one_mission_works";
     Journal(Journal::MissionHeadIgnored) "mission-head-ignored": "the journal accepts a command that names an old head of its mission",
-        "missions" 1 => "mission_heads_have_no_gaps";
+        "missions" => "mission_heads_have_no_gaps";
     Journal(Journal::StepUnproven) "step-unproven": "a mission leaves its step without proof",
-        "missions" 1 => "missions_need_proof";
+        "missions" => "missions_need_proof";
     Journal(Journal::ClosesOverBranches) "closes-over-branches": "a mission succeeds although a branch is open",
-        "missions" 1 => "missions_need_proof";
+        "missions" => "missions_need_proof";
     Journal(Journal::ClaimForgotten) "claim-forgotten": "the work starts again after each branch",
-        "missions" 1 => "missions_return";
+        "missions" => "missions_return";
     Journal(Journal::ConfirmedUnready) "confirmed-unready": "persons confirm a mission that has not proven its readiness",
-        "missions" 1 => "missions_need_proof";
+        "missions" => "missions_need_proof";
     Journal(Journal::FreezeUnseen) "mission-unfenced": "a mission goes on once the stop in its scope is complete",
-        "missions" 1 => "missions_obey_reds";
+        "missions" => "missions_obey_reds";
 
     Journal(Journal::NumbersRepeated) "numbers-repeated": "a recovery may repeat numbers that lost leaves have issued",
-        "nodes_lost" 1 => "permissions_are_used_once";
+        "nodes_lost" => "permissions_are_used_once";
     Journal(Journal::RevocationsForgotten) "revocations-forgotten": "a recovery forgets which keys were revoked in lost leaves",
-        "nodes_lost" 1 => "revoked_stays_revoked";
+        "nodes_lost" => "revoked_stays_revoked";
     Journal(Journal::OtherLeavesKept) "other-leaves-kept": "a recovery may keep other leaves than the root has signed",
-        "nodes_lost" 1 => "history_never_forks";
+        "nodes_lost" => "history_never_forks";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
-        "nodes_lost" 1 => "reds_outlive_the_journal";
+        "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",
-        "nodes_lost" 1 => "old_nodes_are_refused";
+        "nodes_lost" => "old_nodes_are_refused";
 }
 
 /// The planted fault with this name.
@@ -231,11 +227,11 @@ pub fn find(name: &str) -> Option<&'static Planted> {
 
 /// The table as `docs/mutants.md` shows it.
 pub fn table() -> String {
-    let mut table = String::from("| fault | scenario | seeds | found by |\n|---|---|---|---|\n");
+    let mut table = String::from("| fault | scenario | found by |\n|---|---|---|\n");
     for it in ALL {
         table += &format!(
-            "| {} (`{}`) | `{}` | {} | `{}` |\n",
-            it.what, it.name, it.scenario, it.seed, it.invariant
+            "| {} (`{}`) | `{}` | `{}` |\n",
+            it.what, it.name, it.scenario, it.invariant
         );
     }
     table

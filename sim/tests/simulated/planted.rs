@@ -1,28 +1,66 @@
 //! Each planted fault must be found, and by the invariant that it names.
 
-use crate::support::{printed, simulate};
+use std::ops::RangeInclusive;
+
 use redlatch_sim::planted::{self, Planted};
 
-/// Runs the scenario of a planted fault and expects its invariant to fail.
+use crate::scenarios;
+use crate::support::{printed, simulate};
+
+/// The seeds on which a fault is looked for. Each change of the product changes what a seed does.
+const SEEDS: RangeInclusive<u64> = 1..=32;
+
+/// Runs the scenario of a planted fault until its invariant fails. That seed must pass without the fault.
 fn expect_found(name: &str) {
-    let planted = planted::find(name).expect("a planted fault must have this name");
-    let Planted {
-        scenario,
-        seed,
-        invariant,
-        ..
-    } = planted;
-    let seed = seed.to_string();
-    let output = simulate(&["--seed", &seed, "--scenario", scenario, "--plant", name]);
-    let text = printed(&output);
-    assert_eq!(output.status.code(), Some(1), "the run must fail:\n{text}");
-    let named = format!("invariant {invariant} is violated");
-    assert!(
-        text.contains(&named),
-        "{invariant} must find the fault:\n{text}"
+    let fault = planted::find(name).expect("a planted fault must have this name");
+    let named = format!("invariant {} is violated", fault.invariant);
+    let mut results = Vec::new();
+    for seed in SEEDS {
+        let (code, text) = run(fault, seed, &["--plant", name]);
+        if !text.contains(&named) {
+            results.push((seed, text));
+            continue;
+        }
+        assert_eq!(code, Some(1), "the run must fail:\n{text}");
+        let again = format!("repeat: redlatch-sim --seed {seed}");
+        assert!(text.contains(&again), "{text}");
+        let is_tested = |it: &(&str, &[u64])| it.0 == fault.scenario && it.1.contains(&seed);
+        if !scenarios::TESTED.iter().any(is_tested) {
+            scenarios::passes(fault.scenario, &[seed]);
+        }
+        return;
+    }
+    let results = results
+        .iter()
+        .map(|(seed, text)| format!("seed {seed}: {}\n", effect(fault, *seed, text)));
+    panic!(
+        "{} never finds {name}:\n{}",
+        fault.invariant,
+        results.collect::<String>()
     );
-    let again = format!("repeat: redlatch-sim --seed {seed}");
-    assert!(text.contains(&again), "{text}");
+}
+
+/// The exit code and the output of one run.
+fn run(fault: &Planted, seed: u64, more: &[&str]) -> (Option<i32>, String) {
+    let arguments = ["--seed", &seed.to_string(), "--scenario", fault.scenario];
+    let output = simulate(&[&arguments, more].concat());
+    (output.status.code(), printed(&output))
+}
+
+/// Says what the fault did to a run in which its invariant held.
+fn effect<'a>(fault: &Planted, seed: u64, text: &'a str) -> &'a str {
+    let digest = |text: &str| {
+        text.lines()
+            .find(|it| it.contains(", digest "))
+            .map(str::to_owned)
+    };
+    match text.lines().find(|it| it.starts_with("FAILED")) {
+        Some(other_failure) => other_failure,
+        None if digest(text) == digest(&run(fault, seed, &[]).1) => {
+            "not provoked: the trace is the same without the fault"
+        }
+        None => "provoked, and not noticed",
+    }
 }
 
 /// Makes one test for each planted fault, with the same name.

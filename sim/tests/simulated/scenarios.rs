@@ -2,7 +2,7 @@
 
 use crate::support::{printed, simulate};
 
-fn passes(scenario: &str, seeds: &[u64]) {
+pub(crate) fn passes(scenario: &str, seeds: &[u64]) {
     for seed in seeds {
         let output = simulate(&["--seed", &seed.to_string(), "--scenario", scenario]);
         assert!(output.status.success(), "{}", printed(&output));
@@ -11,8 +11,8 @@ fn passes(scenario: &str, seeds: &[u64]) {
 
 macro_rules! scenarios {
     ($($test:ident $name:literal [$($seed:literal),*];)*) => {
-        /// What is tested here, for the comparison with the full list.
-        const TESTED: &[&str] = &[$($name),*];
+        /// Each scenario that is tested here, with its seeds.
+        pub(crate) const TESTED: &[(&str, &[u64])] = &[$(($name, &[$($seed),*])),*];
         $(
             #[test]
             fn $test() {
@@ -72,5 +72,5 @@ fn every_scenario_is_tested() {
         .iter()
         .map(|it| it.name)
         .collect();
-    assert_eq!(all, TESTED);
+    assert_eq!(all, TESTED.iter().map(|it| it.0).collect::<Vec<_>>());
 }
