@@ -227,6 +227,10 @@ fn a_policy_decides_only_what_its_clause_and_receipts_cover() {
         .land(&second, LAND_TIMEOUT_S)
         .assert_exit(REFUSED, &["insufficient_quorum", "lacks a gate receipt"]);
     assert_eq!(organism.head(), Some(commit));
+    let author = organism.author("main");
+    let evidence = ["--evidence", &author.attest_as("other", &second)];
+    let landed = author.land_with(&[], &second, LAND_TIMEOUT_S, &evidence);
+    landed.assert_exit(0, &["by policy tested"]);
 }
 
 /// Checks that an effector claims nothing while the actuator is down. Returns its later claim.

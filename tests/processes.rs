@@ -14,6 +14,7 @@ mod durability;
 mod explain;
 mod founding;
 mod governance;
+mod hints;
 mod hold_line;
 mod hostile;
 mod keys;

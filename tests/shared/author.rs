@@ -86,9 +86,21 @@ impl Author {
     /// Lets the runner attest a commit. Returns the path of the gate receipt.
     #[track_caller]
     pub fn attest(&self, commit: &str) -> String {
-        let (receipt, work) = (self.receipt(commit), self.work().display().to_string());
+        self.attest_to(self.receipt(commit), commit, &[])
+    }
+
+    /// Like [`Author::attest`], for the check with this name.
+    #[track_caller]
+    pub fn attest_as(&self, gate: &str, commit: &str) -> String {
+        let receipt = self.receipt(&format!("{commit}.{gate}"));
+        self.attest_to(receipt, commit, &["--gate-id", gate])
+    }
+
+    #[track_caller]
+    fn attest_to(&self, receipt: String, commit: &str, more: &[&str]) -> String {
+        let work = self.work().display().to_string();
         let attest = ["gate", "attest", "--repo", &work, "--commit", commit];
-        let attest = [&attest[..], &["--command", "ls", "--out", &receipt]].concat();
+        let attest = [&attest[..], &["--command", "ls", "--out", &receipt], more].concat();
         let attested = self.tool(&attest);
         assert_eq!(attested.code, Some(0), "{attested:#?}");
         receipt

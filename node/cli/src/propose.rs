@@ -429,6 +429,16 @@ fn promoted(
     if let Some(flaw) = parse::flaws(&promotion.resources, &promotion.actions, known).first() {
         return Err(usage(&format!("--resource {flaw}")));
     }
+    let lists = [
+        ("--action", promotion.actions.len()),
+        ("--risk", promotion.risks.len()),
+        ("--resource", promotion.resources.len()),
+    ];
+    for (option, _) in lists.iter().filter(|(_, count)| *count == 0) {
+        output::note(&format!(
+            "warning: without {option} this grant allows nothing"
+        ));
+    }
     let subject = promotion.subject.clone();
     Ok(AutonomyGrantV1 {
         subject_id: subject.ok_or_else(|| usage("--subject is missing"))?,

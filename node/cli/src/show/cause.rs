@@ -55,7 +55,7 @@ const HINTS: [(&str, &str); 17] = [
     (ALREADY_LANDED, "there is nothing to land"),
     (
         GRANT_ENDED,
-        "see redlatch governance; persons give a new grant with redlatch propose grant promote --subject NAME, and raise it with --replaces",
+        "see redlatch governance; persons give a new grant with redlatch propose grant promote --subject NAME --action land --risk low --resource REPOSITORY:refs/heads/, and raise it to tier A3 with --replaces",
     ),
     (
         RESERVED,
