@@ -274,6 +274,9 @@ impl Gate {
         &self,
         open: &OpenClaim,
     ) -> Result<Option<Refused>, GateError> {
+        if Bug::NodesUnasked.planted() {
+            return Ok(None);
+        }
         let rosters = &self.parts.rosters;
         if let Err(ended) = check_history(open.claim.marker, rosters.first_number()) {
             return Ok(Some(ended));
