@@ -13,7 +13,7 @@ use super::{TransportError, credentials};
 /// The protocol (ALPN) of [`HttpService`](super::HttpService).
 const HTTP: &str = "http/1.1";
 
-/// Whom a connection trusts, and how it proves its own identity. It speaks TLS 1.2 and 1.3.
+/// The trusted authorities and the own certificate of a connection. It speaks TLS 1.2 and 1.3.
 #[derive(Clone)]
 pub struct ExternalConnector(pub(super) ClientConfig);
 

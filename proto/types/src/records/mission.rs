@@ -355,7 +355,8 @@ impl ReadinessV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ClaimV1 {
-    /// What the verifier will find: digest of the candidate for a command, or of the whole content.
+    /// What the verifier will find: digest of the candidate for a command, of the whole content, or
+    /// of the expected line.
     #[n(0)]
     pub value: Digest,
     /// Explanation, for people.
@@ -467,7 +468,7 @@ pub struct ReadbackV1 {
     /// The part that the contract asks for. It must equal the expected value.
     #[n(6)]
     pub result: Text,
-    /// Digest of the whole content.
+    /// Digest of the whole content, or of the expected line if only that line was claimed.
     #[n(7)]
     pub content_digest: Digest,
     /// When the runner read it, in milliseconds of the runner's clock.
