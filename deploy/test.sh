@@ -13,8 +13,7 @@ real=(--workspace --exclude redlatch-sim)
 # One command for binaries and tests: both then use the same features, and nothing is compiled twice.
 cargo build "${real[@]}" --bins --tests
 if cargo nextest --version >/dev/null 2>&1; then
-    # Tests on real processes mostly wait, so one more test runs than there are processors.
-    cargo nextest run "${real[@]}" --test-threads "$(($(nproc) + 1))"
+    cargo nextest run "${real[@]}"
     cargo test "${real[@]}" --doc --quiet
 else
     cargo test "${real[@]}"
