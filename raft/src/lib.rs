@@ -81,5 +81,6 @@ mod state_time_monitor;
 #[cfg(test)]
 #[path = "../core/tests/world/mod.rs"]
 mod test_world;
-pub mod tile_folder;
 pub mod wire;
+
+pub use redlatch_tiles as tile_folder;

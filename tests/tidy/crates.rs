@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 14] = [
+const EDGES: [(&str, &[&str]); 15] = [
     ("redlatch-types", &[]),
     ("redlatch-proto", &["types"]),
     ("redlatch-link", &["types", "proto"]),
@@ -19,7 +19,11 @@ const EDGES: [(&str, &[&str]); 14] = [
     ("redlatch-journal", &["types"]),
     ("redlatch-ballot", &["types"]),
     ("redlatch-watch", &["types"]),
-    ("redlatch-raft", &["types", "proto", "link", "journal"]),
+    ("redlatch-tiles", &["types", "link", "journal"]),
+    (
+        "redlatch-raft",
+        &["types", "proto", "link", "journal", "tiles"],
+    ),
     (
         "redlatch-verifier",
         &["types", "proto", "link", "cedar", "ballot"],

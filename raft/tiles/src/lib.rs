@@ -1,5 +1,9 @@
-//! A folder with the journal as static files. It is a backup, an export for auditors, and what a
-//! web server can serve.
+//! `redlatch-tiles`: a folder with the journal as static files. It is a backup, an export for
+//! auditors, and what a web server can serve.
+//!
+//! ```text
+//!   a node's archive, `snapshot save` ──▶ TileFolder ──▶ restore, recovery, auditors
+//! ```
 //!
 //! | file | content |
 //! |---|---|
@@ -12,8 +16,11 @@
 //! | `owner` | the node that writes the folder, if it is a node's archive |
 //!
 //! A writer stores the checkpoint last and then removes outdated partial tiles. So the folder is
-//! complete at every moment. This module does not check whether the files belong together:
-//! [`redlatch_journal::replay`] does.
+//! complete at every moment. This crate does not check whether the files belong together:
+//! [`redlatch_journal::replay`] does. Clients use this crate, so it must not link RocksDB or
+//! openraft.
+
+#![forbid(unsafe_code)]
 
 use std::fs;
 use std::path::{Path, PathBuf};
