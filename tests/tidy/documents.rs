@@ -1,7 +1,13 @@
-//! Checks that relative links between the documents lead to a file and a heading.
+//! Checks that links and pictures in the documents lead to a file and a heading. Checks the same for
+//! the paths of documents in all other files: hints, comments, tests, units and alerting rules.
 
 use crate::finding::{Finding, assert_no_findings};
 use crate::source;
+
+/// Files of earlier releases. They never change, so they name the pages of their time.
+const RELEASED: &str = "tests/released/";
+/// The endings of the files in the folder of the documents.
+const ENDINGS: [&str; 4] = [".md", ".json", ".png", ".svg"];
 
 /// Returns the lines of a document, with code blocks and inline code removed.
 fn prose(text: &str) -> Vec<String> {
@@ -24,13 +30,14 @@ fn without_code(line: &str) -> String {
     line.split('`').step_by(2).collect()
 }
 
-/// Returns the targets of all `[text](target)` links in a line.
+/// Returns the targets of all `[text](target)` links and HTML pictures in a line.
 fn targets(line: &str) -> Vec<&str> {
-    let rests = line.split("](").skip(1);
-    rests
-        .filter_map(|rest| rest.split_once(')'))
-        .map(|(target, _)| target.trim())
-        .collect()
+    let forms = [("](", ')'), (" src=\"", '"'), (" srcset=\"", '"')];
+    let found = forms.into_iter().flat_map(|(opening, closing)| {
+        let rests = line.split(opening).skip(1);
+        rests.filter_map(move |rest| rest.split_once(closing))
+    });
+    found.map(|(target, _)| target.trim()).collect()
 }
 
 /// Returns the anchors of a document's headings, as a forge generates them.
@@ -81,10 +88,7 @@ fn dangling(path: &str, text: &str, read: &dyn Fn(&str) -> Option<String>) -> Ve
                 "" => Some(text.to_owned()),
                 file => read(&resolve(path, file)),
             };
-            let found = target_text.is_some_and(|text| {
-                anchor.is_empty() || anchors(&text).contains(&anchor.to_owned())
-            });
-            if !found {
+            if !exists(target_text, anchor) {
                 findings.push(Finding::new(path, index + 1, target));
             }
         }
@@ -92,13 +96,61 @@ fn dangling(path: &str, text: &str, read: &dyn Fn(&str) -> Option<String>) -> Ve
     findings
 }
 
+/// Whether a file exists and has the heading. An empty anchor names the whole file.
+fn exists(text: Option<String>, anchor: &str) -> bool {
+    text.is_some_and(|text| anchor.is_empty() || anchors(&text).contains(&anchor.to_owned()))
+}
+
+/// Returns file and anchor of each document that a line names. A file whose name is one letter is an
+/// example in a test.
+fn named_documents(line: &str) -> Vec<(&str, &str)> {
+    let paths = line.match_indices("docs/").filter_map(|(at, _)| {
+        let mut words = line[at..].split(|c: char| !c.is_alphanumeric() && !"/.-_#".contains(c));
+        let path = words.next()?.trim_end_matches('.');
+        let (file, anchor) = path.split_once('#').unwrap_or((path, ""));
+        let stem = ENDINGS.iter().find_map(|it| file.strip_suffix(it))?;
+        (stem.rsplit('/').next()?.len() > 1).then_some((file, anchor))
+    });
+    paths.collect()
+}
+
+/// Finds paths of documents in another file whose page or heading does not exist.
+fn stale(path: &str, text: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (index, line) in text.lines().enumerate() {
+        for (file, anchor) in named_documents(line) {
+            if !exists(read(file), anchor) {
+                findings.push(Finding::new(path, index + 1, format!("{file} {anchor}")));
+            }
+        }
+    }
+    findings
+}
+
+/// Reads a file of the checkout, as `dangling` and `stale` expect it.
+fn read(path: &str) -> Option<String> {
+    let root = redlatch_tests::repository();
+    let exists = root.join(path).exists();
+    exists.then(|| source::read(&root, path))
+}
+
+#[test]
+fn every_document_that_code_or_deploy_names_exists() {
+    let root = redlatch_tests::repository();
+    let findings = source::files()
+        .iter()
+        .filter(|path| !path.ends_with(".md") && !path.starts_with(RELEASED))
+        .flat_map(|path| stale(path, &source::read(&root, path), &read))
+        .collect();
+    assert_no_findings(
+        findings,
+        "Correct the path or the heading; the path starts at the repository's root.",
+    );
+}
+
 #[test]
 fn no_relative_link_dangles() {
     let root = redlatch_tests::repository();
-    let read = |path: &str| {
-        let exists = root.join(path).exists();
-        exists.then(|| source::read(&root, path))
-    };
     let documents: Vec<String> = source::files()
         .into_iter()
         .filter(|path| path.ends_with(".md"))
@@ -125,5 +177,29 @@ mod bad_examples {
         let found = dangling("docs/b.md", text, &read);
         let here = "docs/b.md";
         assert_eq!(places(&found), [(here, 1), (here, 2), (here, 7)]);
+    }
+
+    #[test]
+    fn a_missing_picture_is_found() {
+        let read = |path: &str| (path == "docs/a.png").then(String::new);
+        let text =
+            "<img alt=\"a\" src=\"a.png\">\n<source srcset=\"b.png\">\n<img src=\"c.png\">\n";
+        let here = "docs/b.md";
+        assert_eq!(places(&dangling(here, text, &read)), [(here, 2), (here, 3)]);
+    }
+
+    #[test]
+    fn a_moved_page_and_a_missing_heading_are_found_in_other_files() {
+        let read = |path: &str| path.ends_with("/new/page.md").then(|| "# One\n".to_owned());
+        let text = [
+            "hint(\"see DOCS/new/page.md#one.\") // DOCS/a.md and DOCS/** are examples",
+            "Documentation=file:///usr/share/doc/redlatch/DOCS/page.md",
+            "include_str!(\"../DOCS/pictures/gone.svg\")",
+            "# The roster pins it (DOCS/new/page.md#two).",
+        ];
+        // In capitals, so that the rule does not find these paths in this file.
+        let text = text.join("\n").replace("DOCS", "docs");
+        let found = stale("x", &text, &read);
+        assert_eq!(places(&found), [("x", 2), ("x", 3), ("x", 4)]);
     }
 }
