@@ -3,7 +3,7 @@
 #
 #   deploy/bench.sh [--record | OPTION...]      options go to `redlatch bench`; default: --beside etcd
 #
-# --record compares redlatch with etcd and writes docs/measured/beside-etcd.json. docs/performance.md and README.md show
+# --record compares redlatch with etcd and writes docs/measured/beside-etcd.json. docs/reference/performance.md and README.md show
 # these figures, and tests/tidy compares them. Build with `make release` some minutes before, and run nothing else
 # meanwhile: the record also has the load before the start.
 set -euo pipefail

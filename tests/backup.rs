@@ -1,4 +1,4 @@
-//! Tests backups of the journal on nine real processes, with the commands of docs/backup.md. The
+//! Tests backups of the journal on nine real processes, with the commands of docs/operate/backup.md. The
 //! journal is saved, checked, damaged, and saved from the only node that is left.
 
 use std::path::Path;
@@ -93,7 +93,7 @@ fn saves_a_journal_whose_last_witnessed_leaf_is_a_stop() {
 
 #[track_caller]
 fn the_commands_of_the_manual_work(organism: &Organism) {
-    let page = repository().join("docs/backup.md");
+    let page = repository().join("docs/operate/backup.md");
     let page = std::fs::read_to_string(page).expect("readable");
     let backups = organism.path("backups");
     let shown = page.lines().filter_map(|it| it.strip_prefix("redlatch "));

@@ -1,4 +1,4 @@
-//! Founds a production organism as docs/founding.md says: nine hosts with a network and files of
+//! Founds a production organism as docs/operate/founding.md says: nine hosts with a network and files of
 //! their own, the machines of six people and programs, and a machine without a network for the root.
 //!
 //! Everything is typed as on the page, and the page is compared with it at the end.
@@ -475,8 +475,9 @@ fn founds_an_organism_on_hosts_of_their_own() {
     story.verify_receipt(&intent);
 
     assert_no_key_travelled(story.network.folder());
-    let text = std::fs::read_to_string(repository().join("docs/founding.md")).expect("readable");
+    let text =
+        std::fs::read_to_string(repository().join("docs/operate/founding.md")).expect("readable");
     if let Some(difference) = story.typed.borrow().difference_to(&text) {
-        panic!("docs/founding.md: {difference}");
+        panic!("docs/operate/founding.md: {difference}");
     }
 }

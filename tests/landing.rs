@@ -165,7 +165,7 @@ fn lands_without_one_verifier_but_not_without_two_or_the_sentinel() {
     a_stop_is_counted(&organism);
 }
 
-/// Returns a signed test result for a commit, in the format of docs/verifier.md under `evidence`.
+/// Returns a signed test result for a commit, in the format of docs/operate/verifier.md under `evidence`.
 fn attestation(commit: &str, key: &SigningKey) -> String {
     let kind = "application/vnd.in-toto+json";
     let statement = json!({
@@ -223,9 +223,9 @@ fn a_verifier_that_asks_for_an_attestation_approves_the_landing_that_brings_it()
     assert_eq!(author.head(), Some(commit));
 }
 
-/// Returns the metrics below a heading of docs/metrics.md.
+/// Returns the metrics below a heading of docs/reference/metrics.md.
 fn metrics_of(heading: &str) -> Vec<String> {
-    let page = redlatch_tests::repository().join("docs/metrics.md");
+    let page = redlatch_tests::repository().join("docs/reference/metrics.md");
     let page = std::fs::read_to_string(page).expect("readable");
     let section = page.split("\n## ").find(|it| it.starts_with(heading));
     let rows = section.expect("the heading").lines();

@@ -1,5 +1,5 @@
 //! Tests the recovery of a development organism that has lost all nodes, with the commands of
-//! docs/recovery.md, and stores with a torn log. `runbook.rs` tests the steps of an operator in production.
+//! docs/operate/recovery.md, and stores with a torn log. `runbook.rs` tests the steps of an operator in production.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ const MANUAL_BACKUPS: &str = "/tmp/backups";
 fn a_development_organism_is_restored_by_one_command() {
     let mut organism = Organism::start("restore");
     assert_ne!(organism.grant_of("agent").1, "A0");
-    let page = repository().join("docs/recovery.md");
+    let page = repository().join("docs/operate/recovery.md");
     let page = std::fs::read_to_string(page).expect("readable");
     let commands = page.lines().filter_map(|it| it.strip_prefix("redlatch "));
     let commands = commands.filter_map(|it| it.strip_prefix(MANUAL_ORGANISM));

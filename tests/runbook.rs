@@ -475,7 +475,7 @@ fn lost_node(organism: &mut Organism, page: &mut Page) {
     rejoin(organism, page);
 }
 
-/// The new disk also lacks the new history, so docs/recovery.md has two more steps.
+/// The new disk also lacks the new history, so docs/operate/recovery.md has two more steps.
 fn lost_node_after_recovery(organism: &mut Organism, page: &mut Page) {
     replace_disk(organism, page, "has replaced the one on this disk");
     let mut recovery = Page::open("../recovery");

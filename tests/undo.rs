@@ -141,7 +141,7 @@ fn m1_i34_what_came_before_a_red_is_undone_or_frozen_and_said_to_be() {
 
 /// Checks that the page's metrics exist, and that one effect is counted as not undone.
 fn assert_gate_metrics(shown: &str) {
-    let page = redlatch_tests::repository().join("docs/metrics.md");
+    let page = redlatch_tests::repository().join("docs/reference/metrics.md");
     let page = std::fs::read_to_string(page).expect("readable");
     let section = page.split("\n## ").find(|it| it.starts_with("Gate"));
     let rows = section.expect("the heading").lines();

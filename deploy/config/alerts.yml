@@ -1,4 +1,4 @@
-# Alerting rules for Prometheus. List this file under `rule_files`. docs/metrics.md explains the metrics.
+# Alerting rules for Prometheus. List this file under `rule_files`. docs/reference/metrics.md explains the metrics.
 groups:
   - name: redlatch-stop-path
     rules:
@@ -32,7 +32,7 @@ groups:
         annotations:
           summary: "Git does not ask the gate of a repository, or no push passes"
           description: >-
-            Refs may move without the gate, even after a RED. The log of `redlatch gate watch` says why. docs/gate.md
+            Refs may move without the gate, even after a RED. The log of `redlatch gate watch` says why. docs/operate/gate.md
             lists the causes.
   - name: redlatch-settings
     rules:
@@ -48,7 +48,7 @@ groups:
         expr: node_systemd_unit_state{name="redlatch-backup.service", state="failed"} == 1
         annotations:
           summary: "The journal was not saved, or the saved journal is not good"
-          description: "`journalctl -u redlatch-backup` says why, and names the first bad leaf. See docs/backup.md."
+          description: "`journalctl -u redlatch-backup` says why, and names the first bad leaf. See docs/operate/backup.md."
       - alert: RedlatchBackupMissing
         expr: time() - node_systemd_timer_last_trigger_seconds{name="redlatch-backup.timer"} > 2 * 86400
         annotations:
@@ -62,7 +62,7 @@ groups:
           runbook_url: file:///usr/share/doc/redlatch/docs/runbook/full-disk.md
           summary: "The store of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its space"
           description: >-
-            At 100% the node accepts only stops. Give it space, or an archive folder for old leaves. docs/deployment.md
+            At 100% the node accepts only stops. Give it space, or an archive folder for old leaves. docs/operate/deployment.md
             says how.
       - alert: RedlatchDiskFull
         expr: redlatch_store_used_bytes >= redlatch_store_limit_bytes and redlatch_store_used_bytes > 0

@@ -11,7 +11,7 @@
 #   kubectl create secret generic n1 --from-file=n1/keys --from-file=n1/tls/tls.key
 #
 # An administrator of the cluster can read these keys and stop these processes. So sentinel and actuator belong in other
-# clusters, or on hosts of their own (docs/layouts.md).
+# clusters, or on hosts of their own (docs/operate/layouts.md).
 apiVersion: v1
 kind: Service
 metadata:

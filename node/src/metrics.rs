@@ -1,4 +1,4 @@
-//! The node's metrics, under the names in docs/metrics.md.
+//! The node's metrics, under the names in docs/reference/metrics.md.
 
 use std::time::Duration;
 

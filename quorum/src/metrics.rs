@@ -1,4 +1,4 @@
-//! The verifier's metrics. They are explained in docs/metrics.md.
+//! The verifier's metrics. They are explained in docs/reference/metrics.md.
 //!
 //! A vote stays secret until the verifier opens it. So its verdict is counted only then.
 

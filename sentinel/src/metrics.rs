@@ -1,4 +1,4 @@
-//! The sentinel's metrics, under the names in docs/metrics.md. The sentinel decides nothing by
+//! The sentinel's metrics, under the names in docs/reference/metrics.md. The sentinel decides nothing by
 //! them.
 
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
 //! Planted faults: defects that a run switches on on purpose. Each row names the scenario that provokes the
-//! defect and the invariant that must find it. `docs/mutants.md` shows this table, and a test compares the
+//! defect and the invariant that must find it. `docs/internals/mutants.md` shows this table, and a test compares the
 //! two.
 //!
 //! ```text
@@ -225,7 +225,7 @@ pub fn find(name: &str) -> Option<&'static Planted> {
     ALL.iter().find(|it| it.name == name)
 }
 
-/// The table as `docs/mutants.md` shows it.
+/// The table as `docs/internals/mutants.md` shows it.
 pub fn table() -> String {
     let mut table = String::from("| fault | scenario | found by |\n|---|---|---|\n");
     for it in ALL {
@@ -316,9 +316,12 @@ mod tests {
 
     #[test]
     fn the_document_shows_this_table() {
-        let document = include_str!("../../docs/mutants.md");
+        let document = include_str!("../../docs/internals/mutants.md");
         let table = table();
-        assert!(document.contains(&table), "docs/mutants.md lacks:\n{table}");
+        assert!(
+            document.contains(&table),
+            "docs/internals/mutants.md lacks:\n{table}"
+        );
     }
 
     #[test]

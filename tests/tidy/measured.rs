@@ -1,7 +1,7 @@
 //! Checks that the documents show the figures that `deploy/bench.sh --record` measured last.
 //!
 //! ```text
-//!   docs/measured/beside-etcd.json ─▶ docs/performance.md: every row, machine and day
+//!   docs/measured/beside-etcd.json ─▶ docs/reference/performance.md: every row, machine and day
 //!                                  ─▶ README.md: two of the rows
 //! ```
 
@@ -10,7 +10,7 @@ use crate::source;
 use serde_json::Value;
 
 const README: &str = "README.md";
-const PAGE: &str = "docs/performance.md";
+const PAGE: &str = "docs/reference/performance.md";
 const RECORD: &str = "docs/measured/beside-etcd.json";
 /// Heading of the table in both documents.
 const HEADING: &str = "| measure | measured | compared with | ratio | target | met |";

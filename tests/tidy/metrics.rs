@@ -1,4 +1,4 @@
-//! Checks that docs/metrics.md lists exactly the metrics of the shipped code, and that the alerting
+//! Checks that docs/reference/metrics.md lists exactly the metrics of the shipped code, and that the alerting
 //! rules use no others.
 //!
 //! The page lists metrics in the first column of its tables, in backticks. The code names them in
@@ -7,7 +7,7 @@
 use crate::finding::{Finding, assert_no_findings, places};
 use crate::source::{self, Source};
 
-const PAGE: &str = "docs/metrics.md";
+const PAGE: &str = "docs/reference/metrics.md";
 const ALERTS: &str = "deploy/config/alerts.yml";
 const KINDS: [&str; 3] = [
     "CounterName::new(",
@@ -103,7 +103,7 @@ fn alerting_rules_use_only_listed_metrics() {
     let read = |path| source::read(&redlatch_tests::repository(), path);
     assert_no_findings(
         unknown_in_alerts(&read(ALERTS), &read(PAGE)),
-        "Use the names of docs/metrics.md.",
+        "Use the names of docs/reference/metrics.md.",
     );
     let page = "| `redlatch_a_used_bytes` | | x |\n";
     let alerts =
@@ -118,7 +118,7 @@ fn the_page_lists_the_metrics_that_the_code_counts() {
     assert!(listed(&page).len() > 40, "the page's tables are not read");
     assert_no_findings(
         mismatches(&page, &sources),
-        "Add a row to docs/metrics.md for each new metric, and remove the rows of deleted ones.",
+        "Add a row to docs/reference/metrics.md for each new metric, and remove the rows of deleted ones.",
     );
 }
 

@@ -1,4 +1,4 @@
-//! docs/refusals.md must equal the table of refusals in the code.
+//! docs/reference/refusals.md must equal the table of refusals in the code.
 
 use redlatch_types::Refusal;
 
@@ -23,10 +23,10 @@ fn page() -> String {
 
 #[test]
 fn the_page_matches_the_refusal_table() {
-    let written = include_str!("../../../docs/refusals.md");
+    let written = include_str!("../../../docs/reference/refusals.md");
     let expected = page();
     for (line, (is, should)) in written.lines().zip(expected.lines()).enumerate() {
-        assert_eq!(is, should, "docs/refusals.md line {}", line + 1);
+        assert_eq!(is, should, "docs/reference/refusals.md line {}", line + 1);
     }
     assert_eq!(written, expected);
 }

@@ -3,7 +3,7 @@
 //!
 //! Records are destructured field by field, so a new field does not compile until its form is defined here. The suffix
 //! `_optional` is removed, and a missing value is `null`. Integers of 64 bits, digests, keys and times are text, as in
-//! `docs/output.md`.
+//! `docs/reference/output.md`.
 
 use std::fmt::Display;
 

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! These are the steps of W3C Web Authentication Level 3 §7.2 for one enrolled [`Credential`].
-//! Where the specification leaves a choice, this module is stricter (docs/approvals.md). It
+//! Where the specification leaves a choice, this module is stricter (docs/internals/approvals.md). It
 //! requires user verification and refuses requests from a frame of another site. Names in the
 //! client data must be unique.
 //!

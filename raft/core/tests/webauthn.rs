@@ -6,7 +6,7 @@ use redlatch_journal::webauthn::{
 };
 
 /// Reasons for which redlatch refuses assertions that the other programs accept
-/// (docs/approvals.md).
+/// (docs/internals/approvals.md).
 const STRICTER: [AssertionRefused; 5] = [
     AssertionRefused::DuplicateName,
     AssertionRefused::ChallengeMalformed,

@@ -1,5 +1,5 @@
 //! The planted faults that the cluster tests find. Each test that plants one stands beside the test
-//! that it checks. `docs/mutants.md` lists these faults.
+//! that it checks. `docs/internals/mutants.md` lists these faults.
 
 use redlatch_raft::planted::Bug;
 
@@ -49,9 +49,12 @@ const FOUND_HERE: [(Bug, &str, &str); 8] = [
 
 #[test]
 fn the_document_lists_the_faults_that_cluster_tests_find() {
-    let document = include_str!("../../../docs/mutants.md");
+    let document = include_str!("../../../docs/internals/mutants.md");
     for (bug, what, test) in FOUND_HERE {
         let row = format!("| {what} (`{}`) | `{test}` |\n", bug.name());
-        assert!(document.contains(&row), "docs/mutants.md lacks:\n{row}");
+        assert!(
+            document.contains(&row),
+            "docs/internals/mutants.md lacks:\n{row}"
+        );
     }
 }

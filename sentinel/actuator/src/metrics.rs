@@ -1,4 +1,4 @@
-//! The actuator's metrics, under the names in docs/metrics.md. The actuator decides nothing by
+//! The actuator's metrics, under the names in docs/reference/metrics.md. The actuator decides nothing by
 //! them.
 
 use std::collections::BTreeMap;

@@ -1,11 +1,11 @@
-//! Runs the commands that `docs/simulation.md` shows, and compares the document's picture with the run.
+//! Runs the commands that `docs/internals/simulation.md` shows, and compares the document's picture with the run.
 
 use std::path::Path;
 use std::process::{Command, Output};
 
 use crate::support::printed;
 
-const TEXT: &str = include_str!("../../../docs/simulation.md");
+const TEXT: &str = include_str!("../../../docs/internals/simulation.md");
 const PICTURE: &str = include_str!("../../../docs/pictures/latch-ignored.svg");
 
 /// Runs a command of the document in `folder`. Its output goes to the file that the command names.
@@ -65,7 +65,7 @@ fn the_document_shows_the_picture_of_its_run() {
     assert_eq!(
         words(&picture),
         words(PICTURE),
-        "docs/pictures/latch-ignored.svg differs from its run; run the commands in docs/simulation.md again"
+        "docs/pictures/latch-ignored.svg differs from its run; run the commands in docs/internals/simulation.md again"
     );
     std::fs::remove_dir_all(&folder).expect("the folder must exist");
 }

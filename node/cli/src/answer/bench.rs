@@ -1,4 +1,4 @@
-//! JSON answers of `bench`. `deploy/bench.sh --record` stores the [`Comparison`], and docs/performance.md shows it.
+//! JSON answers of `bench`. `deploy/bench.sh --record` stores the [`Comparison`], and docs/reference/performance.md shows it.
 
 use std::collections::BTreeMap;
 

@@ -8,7 +8,7 @@ use super::Leaf;
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct IntentReport {
     pub(crate) intent: String,
-    /// The outcome in one word, as listed in docs/output.md.
+    /// The outcome in one word, as listed in docs/reference/output.md.
     pub(crate) state: String,
     /// The outcome in a sentence.
     pub(crate) summary: String,
@@ -69,7 +69,7 @@ pub(crate) struct Sentinel {
 pub(crate) struct Vote {
     pub(crate) verifier: String,
     pub(crate) failure_domain: String,
-    /// The state of the vote in one word, as listed in docs/output.md.
+    /// The state of the vote in one word, as listed in docs/reference/output.md.
     pub(crate) state: String,
     /// `APPROVE` or `REJECT`, once the vote is opened.
     pub(crate) verdict: Option<String>,

@@ -7,7 +7,7 @@
 //! 64-bit integers are always strings in JSON, because many readers round large numbers from 2^53 on (RFC 8259 §6).
 //! These are epochs, positions, sizes and times of the journal, and their type is [`Decimal`]. List lengths, exit codes
 //! and process ids have at most 32 bits and are numbers, as are fractions. So the JSON type of a field never depends on
-//! its value. docs/output.md describes the format.
+//! its value. docs/reference/output.md describes the format.
 //!
 //! Only an [`Answer`] can be printed. The list at the end of this file names every answer, and the tests check each
 //! one.

@@ -559,11 +559,11 @@ fn event_names_match_the_journal() {
 
 #[test]
 fn the_page_about_output_names_every_count() {
-    let page = include_str!("../../../../docs/output.md");
+    let page = include_str!("../../../../docs/reference/output.md");
     for name in COUNTS {
         assert!(
             page.contains(&format!("`{name}`")),
-            "{name} is not in docs/output.md"
+            "{name} is not in docs/reference/output.md"
         );
     }
 }

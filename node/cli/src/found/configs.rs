@@ -60,7 +60,7 @@ pub(crate) struct Addresses {
 }
 
 impl Addresses {
-    /// The addresses of a production organism: the enrolled hosts, with the ports of docs/deployment.md.
+    /// The addresses of a production organism: the enrolled hosts, with the ports of docs/operate/deployment.md.
     fn of_plan(plan: &Plan) -> Addresses {
         let only = |role, port| {
             let addresses = seat_addresses(plan, role, port);
@@ -77,7 +77,7 @@ impl Addresses {
     }
 }
 
-/// The ports of production hosts, as in docs/deployment.md.
+/// The ports of production hosts, as in docs/operate/deployment.md.
 mod port {
     pub(super) const NODE_PEERS: u16 = 7400;
     pub(super) const NODE_CLIENTS: u16 = 7401;

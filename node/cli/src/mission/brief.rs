@@ -134,7 +134,8 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
     config::load(&Sources::none().file(path)).map_err(|error| match error {
         ConfigError::Unreadable { path, source } => {
             let text = format!("cannot read the brief {}: {source}", path.display());
-            usage(&text).hint("name a TOML file with a goal and steps; docs/missions.md shows one")
+            usage(&text)
+                .hint("name a TOML file with a goal and steps; docs/guides/missions.md shows one")
         }
         other => other.into(),
     })

@@ -101,7 +101,7 @@ impl IntentOutcome {
         }
     }
 
-    /// The stable word for programs, as listed in docs/output.md.
+    /// The stable word for programs, as listed in docs/reference/output.md.
     pub(super) fn word(&self) -> &'static str {
         match self {
             IntentOutcome::Undecided => "undecided",

@@ -425,11 +425,14 @@ fn next_variant(outcome: &IntentOutcome) -> Option<IntentOutcome> {
 
 #[test]
 fn the_page_about_output_lists_every_state() {
-    let page = include_str!("../../../../docs/output.md");
+    let page = include_str!("../../../../docs/reference/output.md");
     let first_cells: Vec<&str> = page.lines().filter_map(|it| it.split('|').nth(1)).collect();
     for outcome in std::iter::successors(Some(IntentOutcome::Undecided), next_variant) {
         let word = format!("`{}`", outcome.word());
         let is_listed = first_cells.iter().any(|cell| cell.contains(&word));
-        assert!(is_listed, "docs/output.md must list the state {word}");
+        assert!(
+            is_listed,
+            "docs/reference/output.md must list the state {word}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Tests that redlatch reports every reason why git would not run the gate. docs/gate.md lists the
+//! Tests that redlatch reports every reason why git would not run the gate. docs/operate/gate.md lists the
 //! reasons.
 
 use std::fs;

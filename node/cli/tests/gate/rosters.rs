@@ -204,7 +204,7 @@ async fn updates_a_trust_policy_to_the_current_roster_and_never_back() {
     let genesis = read(&bench, "policy.txt");
     set_links(&bench, &links);
     let text = update_policy(&bench, "policy.txt").ok();
-    let page = include_str!("../../../../docs/receipts.md");
+    let page = include_str!("../../../../docs/guides/receipts.md");
     let shown = text.replace(&bench.path("policy.txt"), "trust-policy.txt");
     for line in shown.lines() {
         assert!(

@@ -1,4 +1,4 @@
-//! Tests for all records together: their encoding, and the tables in docs/records.md.
+//! Tests for all records together: their encoding, and the tables in docs/internals/records.md.
 
 #![allow(
     clippy::unwrap_used,

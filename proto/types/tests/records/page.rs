@@ -1,4 +1,4 @@
-//! Compares docs/records.md with the sources: the page names every field, and no unknown one.
+//! Compares docs/internals/records.md with the sources: the page names every field, and no unknown one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ const VISIBLE: [usize; 34] = [
 ];
 
 fn page() -> String {
-    std::fs::read_to_string(root().join("docs/records.md")).unwrap()
+    std::fs::read_to_string(root().join("docs/internals/records.md")).unwrap()
 }
 
 /// The cells of one table row.
@@ -132,9 +132,13 @@ fn the_page_lists_every_field_and_no_other() {
     assert_eq!(
         unnamed(&page, &sources),
         nothing,
-        "docs/records.md lacks these"
+        "docs/internals/records.md lacks these"
     );
-    assert_eq!(incomplete(&page), nothing, "rows of docs/records.md");
+    assert_eq!(
+        incomplete(&page),
+        nothing,
+        "rows of docs/internals/records.md"
+    );
 }
 
 #[test]

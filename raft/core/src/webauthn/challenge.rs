@@ -86,7 +86,7 @@ mod tests {
         }
     }
 
-    /// Computed by Python's hashlib, from the parts that docs/approvals.md lists.
+    /// Computed by Python's hashlib, from the parts that docs/internals/approvals.md lists.
     #[test]
     fn frozen_challenges() {
         let first = parts();
@@ -103,7 +103,7 @@ mod tests {
         );
     }
 
-    /// Computed by Python's hashlib, from the parts that docs/approvals.md lists.
+    /// Computed by Python's hashlib, from the parts that docs/internals/approvals.md lists.
     #[test]
     fn a_decline_signs_its_reason_and_is_no_approval() {
         let approval = parts().challenge();

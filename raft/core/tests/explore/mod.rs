@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The exploration runs the journal's real code. The model only defines who may send what.
-//! `docs/development.md` lists the scenarios and their sizes.
+//! `docs/internals/development.md` lists the scenarios and their sizes.
 
 mod check;
 mod compose;

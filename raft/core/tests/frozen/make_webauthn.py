@@ -3,7 +3,7 @@
 
 This script lays out the bytes, and `cryptography` signs them. Two third-party relying parties check
 them: Yubico's `fido2` and Duo's `webauthn` (py_webauthn). The column "expected" has the reason why
-WebAuthn Level 3 and docs/approvals.md require a refusal. `raft/core/tests/webauthn.rs` compares.
+WebAuthn Level 3 and docs/internals/approvals.md require a refusal. `raft/core/tests/webauthn.rs` compares.
 
     pip install fido2==2.2.1 webauthn==3.0.1
     python3 make_webauthn.py > webauthn.txt
