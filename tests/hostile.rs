@@ -3,12 +3,10 @@
 //! The other three verifiers decide despite one that lies. No verifier signs anything that a
 //! coordinator has changed.
 
-#[path = "../quorum/core/tests/tampers/mod.rs"]
-mod tampers;
-
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
+use redlatch_kit::tampers;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_tests::ballots::Ballots;

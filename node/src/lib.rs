@@ -42,9 +42,6 @@ pub mod restore;
 pub mod salvage;
 mod service;
 mod start;
-#[cfg(test)]
-#[path = "../../raft/core/tests/world/mod.rs"]
-mod test_world;
 pub mod view;
 mod witnesses;
 

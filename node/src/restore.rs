@@ -390,7 +390,7 @@ mod tests {
     use redlatch_types::SigningKey;
 
     use super::*;
-    use crate::test_world::development_genesis;
+    use redlatch_kit::development_genesis;
 
     fn folder(name: &str) -> PathBuf {
         let name = format!("redlatch-restore-{name}-{}", std::process::id());

@@ -7,14 +7,12 @@
     reason = "tests"
 )]
 
-#[path = "../../raft/core/tests/world/mod.rs"]
-mod world;
-
 use std::collections::BTreeSet;
 
 use redlatch_journal::admit::RedEntry;
 use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_journal::{Command, admit};
+use redlatch_kit::{self as world, MAIN, Outbox, START, World};
 use redlatch_node::drivers::void_transactions;
 use redlatch_node::pending_reds::PendingReds;
 use redlatch_node::view::{self, StatusQuery};
@@ -24,7 +22,6 @@ use redlatch_types::records::{
     WithdrawalV1,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MarkerNumber, NodeId};
-use world::{MAIN, Outbox, START, World};
 
 const OTHER: &str = "refs/heads/other";
 

@@ -78,9 +78,6 @@ pub mod shared;
 pub mod snapshot;
 pub mod standing;
 mod state_time_monitor;
-#[cfg(test)]
-#[path = "../core/tests/world/mod.rs"]
-mod test_world;
 pub mod wire;
 
 pub use redlatch_tiles as tile_folder;

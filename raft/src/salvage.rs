@@ -147,7 +147,7 @@ mod tests {
     use crate::engine::{Durability, SimDisk, SimEngine, WriteBatch};
     use crate::record::{APPLIED_KEY, GAP_KEY};
     use crate::seed::seed;
-    use crate::test_world::{MAIN, NO_COMMIT, World, recovery_act};
+    use redlatch_kit::{MAIN, NO_COMMIT, World, recovery_act};
 
     fn log_id(index: u64) -> LogId {
         LogId::new(CommittedLeaderId::new(1, 0), index)

@@ -25,10 +25,7 @@ use redlatch_types::founding::{FoundingParty, parties};
 use redlatch_types::records::GenesisV1;
 use redlatch_types::{Digest, Envelope};
 
-/// The test world of the journal: parties, persons and keys.
-#[path = "../../raft/core/tests/world/mod.rs"]
-mod journal;
-use journal::{ROOT, key, node_key, production};
+use redlatch_kit::{ROOT, key, node_key, production};
 
 const BUNDLE: Digest = Digest([7; 32]);
 const PEERS: u16 = 7400;
@@ -168,7 +165,7 @@ fn machine(here: &Handle, id: u8) -> NodeBuilder<'_> {
 async fn run() {
     let parties = Parties {
         created_at: now_unix_ms() - 1_000,
-        ..journal::parties()
+        ..redlatch_kit::parties()
     };
     let genesis = Arc::new(production(genesis_at(parties, PROOF_LEVEL - 1)));
     let here = Handle::current();

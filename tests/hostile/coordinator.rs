@@ -3,9 +3,6 @@
 //! It prints one line per attempt: the change, the answer, and the answer to the unchanged package
 //! after that. The intents are really frozen, and votes and GREEN come from honest parties.
 
-#[path = "../../quorum/core/tests/tampers/mod.rs"]
-mod tampers;
-
 use std::collections::BTreeMap;
 
 use redlatch_ballot::Subset;
@@ -25,7 +22,7 @@ use redlatch_types::records::{SealLine, SealSheetV1};
 use redlatch_types::{Canonical, Envelope, IntentDigest, SigningKey};
 
 use super::Folder;
-use tampers::{StolenKeys, no_subsets, tampers};
+use redlatch_kit::tampers::{StolenKeys, no_subsets, tampers};
 
 const VERIFIERS: [&str; 4] = ["v1", "v2", "v3", "v4"];
 

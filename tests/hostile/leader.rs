@@ -3,9 +3,6 @@
 //!
 //! The leader writes the receipt of each last leaf into a file, with all cosignatures that it got.
 
-#[path = "../../quorum/core/tests/history/mod.rs"]
-mod history;
-
 use std::path::Path;
 
 use redlatch_link::keys::load_key;
@@ -21,7 +18,7 @@ use redlatch_types::receipt::{Receipt, TlogProof};
 use redlatch_types::{Canonical, Digest, LatchNumber, TransactionId};
 
 use super::Folder;
-use history::{History, Signer};
+use redlatch_kit::history::{History, Signer};
 
 /// Creates both journals from the leaves of `source`, the only node that still runs.
 pub(super) fn run(organism: &Folder, source: &str, receipts: &Path) {

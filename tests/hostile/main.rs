@@ -7,7 +7,7 @@
 //! ```
 //!
 //! They use the real protocol over mutual TLS. `tests/hostile.rs` checks the results. The changes
-//! themselves are in `quorum/core/tests/tampers`, which also tests the pure state machine.
+//! themselves are in `tests/kit/src/tampers.rs`, which also tests the pure state machine.
 
 mod coordinator;
 mod leader;

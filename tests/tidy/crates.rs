@@ -11,7 +11,8 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 15] = [
+const EDGES: [(&str, &[&str]); 16] = [
+    ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
     ("redlatch-proto", &["types"]),
     ("redlatch-link", &["types", "proto"]),
@@ -48,6 +49,9 @@ const EDGES: [(&str, &[&str]); 15] = [
 
 /// Dependencies that are allowed for tests only.
 const TESTED_TOGETHER: [(&str, &str); 1] = [("redlatch-sentinel", "redlatch-actuator")];
+
+/// Fixtures. The tests of every crate may use them, and no product crate may.
+const FIXTURES: [&str; 1] = ["redlatch-kit"];
 
 /// Crates that may use every crate, and that no crate may use.
 const OUTSIDE: [&str; 2] = ["redlatch-sim", "redlatch-tests"];
@@ -166,8 +170,10 @@ fn wrong_edges(packages: &[Value]) -> Vec<Finding> {
             let target = dependency["name"].as_str().unwrap_or_default();
             let ours = target == "redlatch" || target.starts_with("redlatch-");
             let short = target.trim_start_matches("redlatch-");
-            // Tests of every crate may use the pure crates.
-            let tested = PURE.contains(&target) || TESTED_TOGETHER.contains(&(name, target));
+            // Tests of every crate may use the pure crates and the fixtures.
+            let tested = PURE.contains(&target)
+                || FIXTURES.contains(&target)
+                || TESTED_TOGETHER.contains(&(name, target));
             let tests_only = dependency["kind"] == "dev" && tested;
             if ours && !tests_only && !allowed.contains(&short) {
                 let what = format!("{name} depends on {target}");
@@ -388,6 +394,8 @@ mod bad_examples {
             tests_of("redlatch-ballot", "redlatch-journal"),
             tests_of("redlatch-sentinel", "redlatch-journal"),
             tests_of("redlatch-watch", "redlatch-raft"),
+            tests_of("redlatch-raft", "redlatch-kit"),
+            package("redlatch-raft", &["redlatch-kit"]),
         ];
         let found: Vec<String> = wrong_edges(&packages)
             .into_iter()
@@ -398,6 +406,7 @@ mod bad_examples {
             "redlatch-node depends on redlatch-sim",
             "unknown crate redlatch-new",
             "redlatch-watch depends on redlatch-raft",
+            "redlatch-raft depends on redlatch-kit",
         ];
         assert_eq!(found, expected);
     }

@@ -52,9 +52,6 @@ mod show;
 mod snapshot;
 mod status;
 mod tail;
-#[cfg(test)]
-#[path = "../../../raft/core/tests/world/mod.rs"]
-mod test_world;
 mod trust_policy;
 mod watch;
 

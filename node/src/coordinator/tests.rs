@@ -5,7 +5,7 @@ use redlatch_types::records::*;
 use redlatch_types::*;
 
 use super::*;
-use crate::test_world::*;
+use redlatch_kit::*;
 
 /// The due steps without any approvals or receipts.
 fn due_steps(world: &World) -> BTreeMap<IntentDigest, Due> {

@@ -5,7 +5,7 @@ use redlatch_raft::engine::SimEngine;
 use redlatch_types::founding::parties;
 
 use super::*;
-use crate::test_world::{development_genesis, key, node_key, production_genesis};
+use redlatch_kit::{development_genesis, key, node_key, production_genesis};
 
 const BUNDLE: Digest = Digest([7; 32]);
 

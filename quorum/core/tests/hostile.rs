@@ -9,9 +9,9 @@ use redlatch_ballot::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
-use crate::tampers::{StolenKeys, no_subsets, resign, tampers};
 use crate::world::journal::{AGENT, SENTINEL, VERIFIERS, key};
 use crate::world::*;
+use redlatch_kit::tampers::{StolenKeys, no_subsets, resign, tampers};
 
 fn first_three() -> Subset {
     Subset::without(4).unwrap()

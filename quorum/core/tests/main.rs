@@ -4,10 +4,8 @@
 
 mod ballot;
 mod ceremony;
-mod history;
 mod hostile;
 mod properties;
 mod signatures;
-mod tampers;
 mod witness;
 mod world;

@@ -1,12 +1,11 @@
 //! Tests when a witness cosigns a head, and when it detects two histories.
 
 use redlatch_ballot::witness::{NotWitnessed, Witness, WitnessRecordV1, Witnessing};
+use redlatch_kit::history;
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::merkle::{ProofError, empty_root};
 use redlatch_types::policy::{HeadError, NodeKeys, NotMet, Policy};
 use redlatch_types::{Digest, OrganismId};
-
-use crate::history;
 
 fn origin() -> Origin {
     Origin {

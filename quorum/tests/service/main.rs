@@ -7,8 +7,6 @@ mod advice;
 mod ballot;
 mod certificates;
 mod coordinator;
-#[path = "../../core/tests/history/mod.rs"]
-mod history;
 mod keys;
 mod limits;
 mod memory;

@@ -25,8 +25,8 @@ use redlatch_types::records::*;
 use redlatch_types::*;
 use tonic::{Request, Response, Status};
 
-use crate::history::{self, History, Signer};
 use crate::quorum::{START, id, key, parties};
+use redlatch_kit::history::{self, History, Signer};
 
 /// A number that the first history never reaches.
 pub(crate) const LAST_NUMBER: u64 = 10_000;

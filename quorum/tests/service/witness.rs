@@ -19,8 +19,8 @@ use redlatch_types::{Canonical, Envelope};
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
-use crate::history::History;
 use crate::quorum::{NAMES, Quorum, key};
+use redlatch_kit::history::History;
 
 fn request(presented: &Presented) -> v1::WitnessRequest {
     let Presented {

@@ -13,7 +13,7 @@ use redlatch_types::sign::{preimage, verify};
 use redlatch_types::{Canonical, Envelope, PublicKey, Record, Signature};
 use world::*;
 
-#[path = "../tests/world/mod.rs"]
+#[path = "../../../tests/kit/src/journal/mod.rs"]
 mod world;
 
 /// Rounds of the comparison.

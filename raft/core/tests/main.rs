@@ -47,4 +47,5 @@ mod rules_digests;
 mod sequences;
 mod steps;
 mod webauthn;
+#[path = "../../../tests/kit/src/journal/mod.rs"]
 mod world;

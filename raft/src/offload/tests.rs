@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::engine::{Family, SimDisk, SimEngine, WriteBatch};
-use crate::test_world::{World, recovery_act};
+use redlatch_kit::{World, recovery_act};
 
 const SIZE: u64 = 600;
 /// The leaves of two bundles.

@@ -8,7 +8,7 @@ use crate::base::Beginning;
 use crate::engine::{FailedWrite, SimDisk};
 use crate::node::StartError;
 use crate::planted::Bug;
-use crate::test_world::{MAIN, NO_COMMIT, World, development_genesis, recovery_act};
+use redlatch_kit::{MAIN, NO_COMMIT, World, development_genesis, recovery_act};
 
 /// Restores a disk from the leaves of `world`. Each leaf is written alone.
 fn restore(
@@ -163,7 +163,7 @@ fn refuses_other_leaves_other_acts_and_used_stores() {
         Some(SeedError::BadLeaf { position: 1, .. })
     ));
     let genesis = development_genesis();
-    let no_act = Envelope::seal(genesis.scope(), &crate::test_world::key(1), &genesis);
+    let no_act = Envelope::seal(genesis.scope(), &redlatch_kit::key(1), &genesis);
     let refused = restore(&world.leaves, &no_act);
     assert!(matches!(refused, Some(SeedError::NotARecovery)));
 

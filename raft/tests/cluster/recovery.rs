@@ -13,8 +13,8 @@ use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::verify_for;
 use redlatch_types::{Envelope, NodeId};
 
-use super::world::journal::{MAIN, NO_COMMIT, World, development_genesis, recovery_act};
 use super::world::{Cluster, StoppedCluster, run, try_run};
+use redlatch_kit::{MAIN, NO_COMMIT, World, development_genesis, recovery_act};
 
 const LONG: Duration = Duration::from_secs(20);
 const HOUR_MS: u64 = 3_600_000;

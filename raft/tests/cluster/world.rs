@@ -39,10 +39,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, Envelope, NodeId};
 
-/// The test world of the journal: parties, persons and keys.
-#[path = "../../core/tests/world/mod.rs"]
-pub(crate) mod journal;
-use journal::{Person, ROOT, START, World, key, parties};
+use redlatch_kit::{self as journal, Person, ROOT, START, World, key, parties};
 
 pub(crate) type Node = RaftNode<SimEngine>;
 

@@ -12,4 +12,5 @@ mod pulse;
 mod recovery;
 mod reset;
 mod signals;
-mod world;
+
+use redlatch_kit::sentinel as world;

@@ -28,8 +28,7 @@ mod signals;
 mod stop;
 mod trust;
 
-#[path = "../../core/tests/world/mod.rs"]
-mod world;
+use redlatch_kit::sentinel as world;
 
 use std::future::Future;
 use std::time::{Duration, Instant};

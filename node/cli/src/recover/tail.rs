@@ -145,7 +145,7 @@ mod tests {
 
     use super::*;
     use crate::init;
-    use crate::test_world::{World, recovery_act};
+    use redlatch_kit::{World, recovery_act};
 
     fn tail(leaves: &[u8], committed: usize, log_end: Option<(u64, u64)>) -> Tail {
         Tail {

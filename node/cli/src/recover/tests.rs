@@ -18,9 +18,7 @@ use super::survivors::Answers;
 use super::tail::Tail;
 use crate::root::draft::Changes;
 use crate::snapshot::tests::{save, saved};
-use crate::test_world::{
-    MAIN, NO_COMMIT, ROOT, World, key, recovery_act, root_act, sealed_root_act,
-};
+use redlatch_kit::{MAIN, NO_COMMIT, ROOT, World, key, recovery_act, root_act, sealed_root_act};
 
 /// The options of `collect` that name what people know.
 #[derive(Parser)]

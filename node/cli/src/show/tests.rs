@@ -6,7 +6,7 @@ use redlatch_types::records::*;
 use redlatch_types::*;
 
 use super::*;
-use crate::test_world::*;
+use redlatch_kit::*;
 
 const FLOORS: Floors = Floors {
     threshold: 3,

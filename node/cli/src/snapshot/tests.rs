@@ -20,8 +20,8 @@ use super::folder::{self, Lock};
 use super::save::{self, Source};
 use super::writer::LeafWriter;
 use super::{SnapshotCommand, list, verify};
-use crate::test_world::{MAIN, NO_COMMIT, VERIFIERS, World, key, recovery_act};
 use crate::{Arguments, root};
+use redlatch_kit::{MAIN, NO_COMMIT, VERIFIERS, World, key, recovery_act};
 
 /// Leaves of the shortest journal here: one full bundle and a part of the next.
 const LEAVES: usize = 300;

@@ -31,7 +31,7 @@ mod tests {
 
     use super::*;
     use crate::snapshot::tests::saved;
-    use crate::test_world::World;
+    use redlatch_kit::World;
 
     #[test]
     fn reads_history_and_time_of_the_last_backup() {

@@ -27,5 +27,5 @@ mod undo;
 #[path = "../../../src/view.rs"]
 mod view;
 mod watched;
-#[path = "../../../../raft/core/tests/world/mod.rs"]
-mod world;
+
+use redlatch_kit as world;

@@ -7,7 +7,7 @@ use redlatch_types::policy::NodeKeys;
 
 use super::*;
 
-#[path = "../../tests/history/mod.rs"]
+#[path = "../../../../tests/kit/src/history.rs"]
 mod history;
 
 use history::History;

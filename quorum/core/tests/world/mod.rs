@@ -11,8 +11,7 @@
     reason = "a world for tests: each file uses another part of it"
 )]
 
-#[path = "../../../../raft/core/tests/world/mod.rs"]
-pub mod journal;
+pub use redlatch_kit::journal;
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -9,7 +9,7 @@
 mod poison;
 #[path = "../../tests/resealed.rs"]
 mod resealed;
-#[path = "../../tests/world/mod.rs"]
+#[path = "../../../../tests/kit/src/journal/mod.rs"]
 mod world;
 
 use std::path::Path;

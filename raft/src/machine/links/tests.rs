@@ -19,7 +19,7 @@ use crate::membership::Seats;
 use crate::rejoined::RejoinRecord;
 use crate::seed::seed;
 use crate::snapshot;
-use crate::test_world::{World, development_genesis, key, node_key, recovery_act};
+use redlatch_kit::{World, development_genesis, key, node_key, recovery_act};
 
 /// A node that has started with a restored store, and has signed the head over the act.
 fn restored_node(node: u8) -> StateMachine<SimEngine> {

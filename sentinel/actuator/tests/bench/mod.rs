@@ -8,8 +8,7 @@
     reason = "a bench for tests: each file uses another part of it"
 )]
 
-#[path = "../../../core/tests/world/mod.rs"]
-pub mod world;
+pub use redlatch_kit::sentinel as world;
 
 use std::collections::BTreeMap;
 

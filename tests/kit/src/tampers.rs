@@ -1,6 +1,6 @@
 //! All ways in which a hostile coordinator can alter a signing package, with the verifier's expected answer.
 //!
-//! The table serves the tests of this crate and the tests over real sockets (`tests/hostile.rs`). The coordinator has
+//! The table serves the tests of the ballot and the tests over real sockets (`tests/hostile.rs`). The coordinator has
 //! stolen all keys except the one of the verifier that it asks, so its altered records have valid signatures.
 
 #![allow(

@@ -10,9 +10,9 @@
     reason = "a world for tests: each file uses another part of it"
 )]
 
-#[path = "../../../../raft/core/tests/world/mod.rs"]
-pub mod journal;
 pub mod recovery;
+
+pub use crate::journal;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
