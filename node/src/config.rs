@@ -5,12 +5,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use redlatch_link::logs::Logs;
 use redlatch_link::setup::{self, SetupFailure};
 use redlatch_link::transport::Tls;
 use redlatch_raft::config::Timing;
 use redlatch_raft::cosign::NodeSigningKeys;
 use redlatch_raft::offload::ArchiveSettings;
+use redlatch_service::logs::Logs;
 use serde::{Deserialize, Serialize};
 
 use crate::coordinator::PartyAddresses;

@@ -32,10 +32,10 @@ use std::time::Duration;
 
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_journal::{Authority, Command, decide};
-use redlatch_link::logs::INTENT_ID;
 use redlatch_link::world::{self, JoinHandle, Monotonic};
 use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::{Class, Committed, ProposeError};
+use redlatch_service::logs::INTENT_ID;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{AuthorityVariant, SovereignActionIntentV1};
 use redlatch_types::{Canonical, IntentDigest, Refusal, TransactionId};

@@ -11,10 +11,10 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::running::Running;
 use redlatch_link::world;
 use redlatch_raft::engine::{Engine, Usage};
 use redlatch_raft::proposal_queues::Class;
+use redlatch_service::running::Running;
 use redlatch_types::command::CommandKind;
 
 use crate::context::NodeContext;

@@ -20,12 +20,12 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use redlatch_journal::{Authority, Command, State, admit, decide};
-use redlatch_link::running::Running;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_raft::cosign::CosignHold;
 use redlatch_raft::depose::STATE_TIME_STALL_MAX;
 use redlatch_raft::engine::Engine;
 use redlatch_raft::proposal_queues::{Class, QueueLengths};
+use redlatch_service::running::Running;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::AbortReason;
 use redlatch_types::{Canonical, Digest, TransactionId};

@@ -1,13 +1,13 @@
 //! Reads the files that a node's configuration names, and checks that they belong together.
 
 use redlatch_link::setup::{self, SetupFailure};
-use redlatch_link::store::is_new;
 use redlatch_link::transport::{Credentials, check_address};
 use redlatch_link::{PeerIdentity, Role};
 use redlatch_raft::config::openraft_config;
 use redlatch_raft::cosign::NodeSigningKeys;
 use redlatch_raft::links::check_peers;
 use redlatch_raft::node::StartError;
+use redlatch_service::store::is_new;
 use redlatch_types::records::RosterV1;
 use redlatch_types::{Envelope, Name, NodeId, OrganismId};
 

@@ -13,7 +13,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
-    redlatch_link::shell::main::<shell::Node>()
+    redlatch_service::shell::main::<shell::Node>()
 }
 
 #[cfg(madsim)]

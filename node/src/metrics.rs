@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use redlatch_link::diagnostics::{
-    Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry,
-};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1::SubmitResponse;
 use redlatch_raft::bumps::BumpCause;
 use redlatch_raft::node::{RaftMetrics, RaftRole};
+use redlatch_service::diagnostics::{
+    Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry,
+};
 use redlatch_types::event::Reply;
 use redlatch_types::{Canonical, Refusal};
 use tonic::Status;

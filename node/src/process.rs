@@ -14,8 +14,6 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use redlatch_link::diagnostics::{Condition, Readiness, Registry};
-use redlatch_link::running::Running;
 use redlatch_link::transport::{Credentials, Dialer, Limits, Listener, Routes, TransportError};
 use redlatch_link::{Role, setup, world};
 use redlatch_raft::config::Timing;
@@ -26,6 +24,8 @@ use redlatch_raft::offload::ArchiveSettings;
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
 use redlatch_raft::standing::Standing;
+use redlatch_service::diagnostics::{Condition, Readiness, Registry};
+use redlatch_service::running::Running;
 use redlatch_types::records::GenesisV1;
 use redlatch_types::{Digest, Envelope, Name, NodeId};
 use tokio::sync::Semaphore;

@@ -6,12 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_journal::registry::SERVED_LEVEL;
-use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::founding;
-use redlatch_link::shell::{HostResources, Service, Settings};
-use redlatch_link::store::is_new;
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::{build_id, world};
 use redlatch_node::{
@@ -21,6 +18,9 @@ use redlatch_raft::engine::{RocksEngine, RocksOptions};
 use redlatch_raft::node::{StartError, cut_log_mark};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
+use redlatch_service::diagnostics::{Condition, Diagnostics};
+use redlatch_service::shell::{HostResources, Service, Settings};
+use redlatch_service::store::is_new;
 use redlatch_types::OrganismId;
 
 pub(super) struct Node;
@@ -144,7 +144,7 @@ fn open(data: &Path, organism: OrganismId, may_rejoin: bool) -> Result<RocksEngi
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::diagnostics;
+    use redlatch_service::diagnostics;
 
     use super::*;
 

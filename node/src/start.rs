@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::running::Ended;
 use redlatch_link::setup::SetupFailure;
 use redlatch_link::transport::TransportError;
 use redlatch_raft::alarm::FatalCause;
 use redlatch_raft::engine::StorageFault;
 use redlatch_raft::node::StartError;
+use redlatch_service::running::Ended;
 use redlatch_types::OrganismId;
 
 /// Why a node does not run.

@@ -31,7 +31,7 @@ pub enum FatalCause {
 }
 
 /// Stops the process when it is raised. The first cause counts.
-pub(crate) type Alarm = redlatch_link::alarm::Alarm<FatalCause>;
+pub(crate) type Alarm = redlatch_service::alarm::Alarm<FatalCause>;
 
 /// Stops the process if a panic ends a step before its writes are durable. The state in memory is then ahead of the
 /// disk, so another answer from it could depend on a write that never happened.

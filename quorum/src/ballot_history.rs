@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redlatch_ballot::FrozenIntent;
-use redlatch_link::store::{Pair, Reader, Store, StoreError, Table, Writer};
+use redlatch_service::store::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{AutonomyGrantV1, ClientIdentityV1, VoteVerdict};
 use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, PublicKey, SubjectId};
 
@@ -350,7 +350,7 @@ fn save_subject(view: &mut dyn Writer, subject: &ClientIdentityV1) -> Result<(),
 #[cfg(all(test, not(madsim)))]
 mod tests {
     use redlatch_link::follow::Trust;
-    use redlatch_link::store::SimDisk;
+    use redlatch_service::store::SimDisk;
     use redlatch_types::checkpoint::{Origin, Stage};
     use redlatch_types::policy::Policy;
     use redlatch_types::records::{ActionPayload, SovereignActionIntentV1};

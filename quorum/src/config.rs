@@ -8,11 +8,12 @@ use std::path::PathBuf;
 
 use redlatch_ballot::Terms;
 use redlatch_ballot::missing::Tolerance;
-use redlatch_link::logs::Logs;
-use redlatch_link::passphrase::Passphrase;
-use redlatch_link::store::is_new;
+use redlatch_link::setup;
 use redlatch_link::transport::{self, Credentials, Tls};
-use redlatch_link::{setup, supervisor};
+use redlatch_service::logs::Logs;
+use redlatch_service::passphrase::Passphrase;
+use redlatch_service::store::is_new;
+use redlatch_service::supervisor;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{GenesisV1, RosterV1};
 use redlatch_types::{Envelope, SigningKey};

@@ -12,8 +12,8 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::{Row, VerifierEffect};
-use redlatch_link::store::{Store, StoreError};
 use redlatch_link::world;
+use redlatch_service::store::{Store, StoreError};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, oneshot};
 
@@ -129,8 +129,8 @@ mod tests {
     use rand_core::SeedableRng;
     use redlatch_ballot::messages::CeremonyId;
     use redlatch_ballot::records::CeremonyRecordV1;
-    use redlatch_link::passphrase::Passphrase;
-    use redlatch_link::store::{SimDisk, SimStore, SyncFailure};
+    use redlatch_service::passphrase::Passphrase;
+    use redlatch_service::store::{SimDisk, SimStore, SyncFailure};
     use redlatch_types::{Digest, KeyEpoch, OrganismId, RosterEpoch};
 
     use super::*;
@@ -179,7 +179,7 @@ mod tests {
         disk.crash();
         let store = disk.open().unwrap();
         for number in 1..=3 {
-            let stored = store.get(redlatch_link::store::Table("signer"), &row(number).key());
+            let stored = store.get(redlatch_service::store::Table("signer"), &row(number).key());
             assert!(stored.unwrap().is_some(), "row {number} must be durable");
         }
     }

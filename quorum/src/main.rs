@@ -7,7 +7,7 @@ mod shell;
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
     redlatch_verifier::evaluate::command::sandbox::main(std::env::args_os())
-        .unwrap_or_else(redlatch_link::shell::main::<shell::Verifier>)
+        .unwrap_or_else(redlatch_service::shell::main::<shell::Verifier>)
 }
 
 #[cfg(madsim)]

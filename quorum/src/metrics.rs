@@ -7,7 +7,7 @@ use std::time::Duration;
 use redlatch_ballot::messages::SigningCommitmentsV1;
 use redlatch_ballot::records::BallotRecordV1;
 use redlatch_ballot::{Row, VerifierEffect};
-use redlatch_link::diagnostics::{
+use redlatch_service::diagnostics::{
     Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry,
 };
 use redlatch_types::records::{FindingsV1, VoteV1, VoteVerdict};

@@ -5,9 +5,9 @@
 //! no single node can invent a seat or hide one.
 
 use redlatch_link::follow::{Follower, Trust, catch_up_and_check};
-use redlatch_link::store::Store;
 use redlatch_link::transport::Dialer;
 use redlatch_link::world;
+use redlatch_service::store::Store;
 use redlatch_types::records::RosterV1;
 
 use crate::process::VerifierParts;

@@ -15,13 +15,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redlatch_ballot::Terms;
-use redlatch_link::diagnostics::Condition;
-use redlatch_link::store::Store;
 use redlatch_link::transport::{Dialer, TransportError};
 use redlatch_link::world;
 use redlatch_link::{PeerIdentity, Role, client_type};
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
+use redlatch_service::diagnostics::Condition;
+use redlatch_service::store::Store;
 use redlatch_types::records::{BootClaimV1, RosterVerifier};
 use redlatch_types::{Canonical, Envelope, Refusal, Signed, VerifierId};
 

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::witness::{NotWitnessed, Presented};
-use redlatch_link::store::Store;
 use redlatch_link::transport::{CallPermit, Limits, call_permit};
 use redlatch_link::world::Monotonic;
 use redlatch_link::{PeerIdentity, Role, server_type, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_server::{Verifier, VerifierServer};
+use redlatch_service::store::Store;
 use redlatch_types::limits::HEAD_BYTES_MAX;
 use redlatch_types::merkle::PROOF_HASHES_MAX;
 use redlatch_types::note::Note;

@@ -2,13 +2,13 @@
 
 use std::future::Future;
 
-use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
 use redlatch_link::flaw::{Addresses, Flaw};
-use redlatch_link::shell::{HostResources, LATER_ROSTER, Service, Settings};
-use redlatch_link::store::{DataFolder, RedbStore};
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::{build_id, founding, world};
+use redlatch_service::diagnostics::{Condition, Diagnostics};
+use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
+use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_verifier::config::VerifierFiles;
 use redlatch_verifier::store::knows_no_journal;
 use redlatch_verifier::{StretchCost, VerifierConfig, VerifierParts, VerifierProcess};

@@ -28,13 +28,13 @@ use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1, SigningPacka
 use redlatch_ballot::records::BallotRecordV1;
 use redlatch_ballot::verifier::{Answer, CommitmentRequest, Evaluation};
 use redlatch_ballot::{FrozenIntent, KeyShare, Next, Refused, Terms, Verifier, VerifierEffect};
-use redlatch_link::alarm::Stopping;
-use redlatch_link::failpoint;
 use redlatch_link::follow::Trust;
-use redlatch_link::logs::INTENT_ID;
-use redlatch_link::store::Store;
-use redlatch_link::stored_state::StoredState;
 use redlatch_link::world;
+use redlatch_service::alarm::Stopping;
+use redlatch_service::failpoint;
+use redlatch_service::logs::INTENT_ID;
+use redlatch_service::store::Store;
+use redlatch_service::stored_state::StoredState;
 use redlatch_types::records::{FindingsV1, SealSheetV1};
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, VerifierId};
 use tokio::sync::Mutex;

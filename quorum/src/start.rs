@@ -3,11 +3,11 @@
 use redlatch_ballot::terms::BadTerms;
 use redlatch_ballot::verifier::StartFault;
 use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::passphrase::PassphraseError;
-use redlatch_link::running::Ended;
 use redlatch_link::setup::SetupFailure;
-use redlatch_link::store::StoreError;
 use redlatch_link::transport::TransportError;
+use redlatch_service::passphrase::PassphraseError;
+use redlatch_service::running::Ended;
+use redlatch_service::store::StoreError;
 
 use crate::alarm::FatalCause;
 use crate::store::StorageError;

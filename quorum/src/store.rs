@@ -23,8 +23,8 @@ use redlatch_ballot::verifier::Stored;
 use redlatch_ballot::witness::WitnessRecordV1;
 use redlatch_ballot::{FrozenIntent, InactiveShare, Row, ShareError};
 use redlatch_link::follow::TrustV1;
-use redlatch_link::passphrase::Passphrase;
-use redlatch_link::store::{Reader, Store, StoreError, Table, Writer};
+use redlatch_service::passphrase::Passphrase;
+use redlatch_service::store::{Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{BootClaimV1, FindingsV1};
 use redlatch_types::{
     Canonical, Digest, Envelope, IntentDigest, KeyEpoch, OrganismId, Signed, VerifierId,
@@ -347,7 +347,7 @@ pub(crate) fn save_boot_counting<S: Store>(store: &S) -> Result<(), StoreError> 
 #[cfg(test)]
 mod tests {
     use rand_core::SeedableRng;
-    use redlatch_link::store::SimDisk;
+    use redlatch_service::store::SimDisk;
     use redlatch_types::{Scope, SigningKey};
 
     use super::*;
@@ -410,7 +410,7 @@ mod tests {
         };
         let vault = opened(&store, "one").unwrap();
         persist(&store, &vault, &[Row::Boot(boot)], &[]).unwrap();
-        let delete = |view: &mut dyn redlatch_link::store::Writer| view.delete(VAULT, SEALED);
+        let delete = |view: &mut dyn redlatch_service::store::Writer| view.delete(VAULT, SEALED);
         store.write(delete).unwrap();
         let gone = opened(&store, "one").err();
         assert!(matches!(gone, Some(StorageError::Vault(VaultError::Gone))));

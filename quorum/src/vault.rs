@@ -17,7 +17,7 @@ use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use minicbor::{Decode, Encode};
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use redlatch_link::passphrase::Passphrase;
+use redlatch_service::passphrase::Passphrase;
 use redlatch_types::{Bytes, Canonical, OrganismId, VerifierId};
 use zeroize::{Zeroize, Zeroizing};
 

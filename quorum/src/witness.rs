@@ -17,12 +17,12 @@ use redlatch_ballot::witness::{
     NotEntered, NotWitnessed, Presented, Witness, WitnessRecordV1, Witnessing,
 };
 use redlatch_link::accuse::accuse;
-use redlatch_link::alarm::Stopping;
-use redlatch_link::diagnostics::Condition;
-use redlatch_link::store::Store;
-use redlatch_link::stored_state::StoredState;
 use redlatch_link::transport::Link;
 use redlatch_link::world;
+use redlatch_service::alarm::Stopping;
+use redlatch_service::diagnostics::Condition;
+use redlatch_service::store::Store;
+use redlatch_service::stored_state::StoredState;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::records::{HeadsContradictV1, RecoveryV1};
 use redlatch_types::{Envelope, Scope, SigningKey, VerifierId};

@@ -26,4 +26,4 @@ pub enum FatalCause {
 }
 
 /// The alarm that stops the process.
-pub type Alarm = redlatch_link::alarm::Alarm<FatalCause>;
+pub type Alarm = redlatch_service::alarm::Alarm<FatalCause>;

@@ -8,11 +8,12 @@ use std::path::PathBuf;
 
 use redlatch_cedar::Policies;
 use redlatch_link::config::{ConfigError, ExplicitSettings};
-use redlatch_link::logs::Logs;
-use redlatch_link::pins::{PinsError, SentinelPolicy};
-use redlatch_link::store::is_new;
+use redlatch_link::setup;
 use redlatch_link::transport::{self, Credentials, Tls};
-use redlatch_link::{pins, setup};
+use redlatch_service::logs::Logs;
+use redlatch_service::pins;
+use redlatch_service::pins::{PinsError, SentinelPolicy};
+use redlatch_service::store::is_new;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::policy::Policy;
 use redlatch_types::{Digest, Envelope, SigningKey};

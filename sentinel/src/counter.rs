@@ -16,11 +16,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
-use redlatch_link::alarm::Stopping;
-use redlatch_link::diagnostics::Condition;
 use redlatch_link::file::{self, Access, FileError};
-use redlatch_link::store::Store;
 use redlatch_link::world;
+use redlatch_service::alarm::Stopping;
+use redlatch_service::diagnostics::Condition;
+use redlatch_service::store::Store;
 use redlatch_types::{Canonical, PublicKey};
 use redlatch_watch::outbox::{Head, Memory};
 

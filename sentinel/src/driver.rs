@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
-use redlatch_link::alarm::Stopping;
-use redlatch_link::store::Store;
-use redlatch_link::{failpoint, world};
+use redlatch_link::world;
+use redlatch_service::alarm::Stopping;
+use redlatch_service::failpoint;
+use redlatch_service::store::Store;
 use redlatch_types::{Envelope, OutboxEpoch};
 use redlatch_watch::RedCall;
 use redlatch_watch::outbox;

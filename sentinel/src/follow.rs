@@ -11,13 +11,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::alarm::Stopping;
-use redlatch_link::diagnostics::Condition;
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted};
 use redlatch_link::nodes::Nodes;
-use redlatch_link::pins::ExpectedParty;
-use redlatch_link::store::Store;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_service::alarm::Stopping;
+use redlatch_service::diagnostics::Condition;
+use redlatch_service::pins::ExpectedParty;
+use redlatch_service::store::Store;
 use redlatch_types::event::Event;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::proven::ProvenEvent;

@@ -7,7 +7,7 @@ mod shell;
 
 #[cfg(not(madsim))]
 fn main() -> std::process::ExitCode {
-    redlatch_link::shell::main::<shell::Sentinel>()
+    redlatch_service::shell::main::<shell::Sentinel>()
 }
 
 #[cfg(madsim)]

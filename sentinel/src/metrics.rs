@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::diagnostics::{Counter, CounterName, Gauge, GaugeName, Registry};
 use redlatch_link::world::Monotonic;
+use redlatch_service::diagnostics::{Counter, CounterName, Gauge, GaugeName, Registry};
 use redlatch_types::OutboxEpoch;
 use redlatch_types::records::Verdict;
 

@@ -6,12 +6,12 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use redlatch_link::store::Store;
 use redlatch_link::transport::Limits;
 use redlatch_link::{Role, server_type, transport, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_server::{Sentinel, SentinelServer};
+use redlatch_service::store::Store;
 use redlatch_types::{Canonical, Refusal};
 use redlatch_watch::outbox::Progress;
 use redlatch_watch::signals::Reading;

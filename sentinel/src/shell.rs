@@ -2,16 +2,16 @@
 
 use std::future::Future;
 
-use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
 use redlatch_link::flaw::{Addresses, Flaw};
-use redlatch_link::shell::{HostResources, LATER_ROSTER, Service, Settings};
-use redlatch_link::store::{DataFolder, RedbStore, is_new};
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::{build_id, founding, setup, world};
 use redlatch_sentinel::config::{SentinelFiles, policy_text};
 use redlatch_sentinel::store::knows_no_journal;
 use redlatch_sentinel::{SentinelConfig, SentinelParts, SentinelProcess};
+use redlatch_service::diagnostics::{Condition, Diagnostics};
+use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
+use redlatch_service::store::{DataFolder, RedbStore, is_new};
 use redlatch_types::pins::ReportedPins;
 
 pub(super) struct Sentinel;

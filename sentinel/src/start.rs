@@ -2,11 +2,11 @@
 //! advice.
 
 use redlatch_link::exit::{ExitCode, ProcessError};
-use redlatch_link::pins::PinsError;
-use redlatch_link::running::Ended;
 use redlatch_link::setup::SetupFailure;
-use redlatch_link::store::StoreError;
 use redlatch_link::transport::TransportError;
+use redlatch_service::pins::PinsError;
+use redlatch_service::running::Ended;
+use redlatch_service::store::StoreError;
 use redlatch_types::pins::NotPinned;
 use redlatch_watch::verdict::CorruptMemory;
 

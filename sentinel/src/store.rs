@@ -6,7 +6,7 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_link::follow::TrustV1;
-use redlatch_link::store::{Reader, Store, StoreError, Table, clear};
+use redlatch_service::store::{Reader, Store, StoreError, Table, clear};
 use redlatch_types::{Canonical, Digest, IntentDigest, LatchNumber, OutboxEpoch, PublicKey};
 use redlatch_watch::alarms::AlarmsV1;
 use redlatch_watch::causes::CausesV1;
@@ -294,7 +294,7 @@ pub(crate) fn own<S: Store>(
 
 #[cfg(test)]
 mod tests {
-    use redlatch_link::store::SimDisk;
+    use redlatch_service::store::SimDisk;
     use redlatch_types::records::{RedScope, Text};
     use redlatch_types::{OrganismId, Scope, SigningKey};
     use redlatch_watch::Outbox;

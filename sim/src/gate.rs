@@ -20,9 +20,9 @@ use redlatch_gate::{
 };
 use redlatch_link::Role;
 use redlatch_link::exit::Failure;
-use redlatch_link::store::{SimDisk, SimStore, StoreError};
 use redlatch_link::transport::Dialer;
 use redlatch_link::world;
+use redlatch_service::store::{SimDisk, SimStore, StoreError};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{IntentDigest, Refusal};
 

@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 
 use redlatch_journal::Authority;
 use redlatch_journal::registry::SERVED_LEVEL;
-use redlatch_link::diagnostics::Diagnostics;
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::world;
 use redlatch_link::{PeerIdentity, Role, exit};
@@ -26,6 +25,7 @@ use redlatch_raft::engine::SimDisk;
 use redlatch_raft::node::{RaftNode, RaftRole};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
+use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::Digest;
 
 use crate::disk::{CrashTrap, DiskBug, RecordedEngine};

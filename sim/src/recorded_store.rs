@@ -9,7 +9,7 @@ use redlatch_ballot::Row;
 use redlatch_ballot::messages::SigningCommitmentsV1;
 use redlatch_ballot::records::BallotRecordV1;
 use redlatch_ballot::witness::WitnessRecordV1;
-use redlatch_link::store::{Pair, Reader, SimStore, Store, StoreError, Table, Writer};
+use redlatch_service::store::{Pair, Reader, SimStore, Store, StoreError, Table, Writer};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::note::Note;
 use redlatch_types::records::RedScope;

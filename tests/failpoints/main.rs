@@ -28,7 +28,7 @@ use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::Duration;
 
-use redlatch_link::{failpoint, shell};
+use redlatch_service::{failpoint, shell};
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);

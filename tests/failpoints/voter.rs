@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
-use redlatch_link::shell::{Service, Settings};
 use redlatch_link::transport::Credentials;
+use redlatch_service::diagnostics::{Condition, Diagnostics};
+use redlatch_service::shell::{Service, Settings};
 use redlatch_types::Name;
 use redlatch_verifier::evaluate::{Case, Evaluator, Panel, Report};
 

@@ -11,38 +11,45 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 16] = [
+const EDGES: [(&str, &[&str]); 18] = [
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
     ("redlatch-proto", &["types"]),
-    ("redlatch-link", &["types", "proto"]),
+    ("redlatch-base", &["types", "proto"]),
+    ("redlatch-service", &["types", "proto", "base"]),
+    ("redlatch-link", &["types", "proto", "base", "service"]),
     ("redlatch-cedar", &["types"]),
     ("redlatch-journal", &["types"]),
     ("redlatch-ballot", &["types"]),
     ("redlatch-watch", &["types"]),
-    ("redlatch-tiles", &["types", "link", "journal"]),
+    ("redlatch-tiles", &["types", "link", "service", "journal"]),
     (
         "redlatch-raft",
-        &["types", "proto", "link", "journal", "tiles"],
+        &["types", "proto", "link", "service", "journal", "tiles"],
     ),
     (
         "redlatch-verifier",
-        &["types", "proto", "link", "cedar", "ballot"],
+        &["types", "proto", "link", "service", "cedar", "ballot"],
     ),
     (
         "redlatch-sentinel",
-        &["types", "proto", "link", "cedar", "watch"],
+        &["types", "proto", "link", "service", "cedar", "watch"],
     ),
-    ("redlatch-actuator", &["types", "proto", "link"]),
+    ("redlatch-actuator", &["types", "proto", "link", "service"]),
     (
         "redlatch-node",
-        &["types", "proto", "link", "journal", "raft", "ballot"],
+        &[
+            "types", "proto", "link", "service", "journal", "raft", "ballot",
+        ],
     ),
-    ("redlatch-gate", &["types", "proto", "link", "journal"]),
+    (
+        "redlatch-gate",
+        &["types", "proto", "link", "service", "journal"],
+    ),
     (
         "redlatch",
         &[
-            "types", "proto", "link", "journal", "ballot", "node", "gate",
+            "types", "proto", "link", "service", "journal", "ballot", "node", "gate",
         ],
     ),
 ];
@@ -65,7 +72,7 @@ const PURE: [&str; 4] = [
 ];
 
 /// Packages that a pure crate must not depend on, directly or indirectly.
-const IMPURE: [&str; 17] = [
+const IMPURE: [&str; 19] = [
     "tokio",
     "madsim",
     "madsim-tokio",
@@ -82,6 +89,8 @@ const IMPURE: [&str; 17] = [
     "rand_chacha",
     "getrandom",
     "redlatch-proto",
+    "redlatch-base",
+    "redlatch-service",
     "redlatch-link",
 ];
 
@@ -336,6 +345,25 @@ fn services_without_outside_calls_have_no_client_for_them() {
             "Only the tool and the verifier may ask for the feature outside-http.",
         );
     }
+}
+
+#[test]
+fn the_client_of_the_cluster_reaches_nothing_that_only_services_need() {
+    let arguments = "tree --locked -p redlatch-link --no-default-features --features outside-http -e normal --prefix none";
+    let tree = cargo(&arguments.split(' ').collect::<Vec<_>>()).expect("cargo tree");
+    assert!(tree.contains("\nredlatch-base "), "{tree}");
+    let refused = [
+        "redlatch-service",
+        "redb",
+        "clap",
+        "tracing-subscriber",
+        "tonic-health",
+        "tonic-reflection",
+    ];
+    assert_no_findings(
+        reached("redlatch-link", &tree, &refused),
+        "Laptops build redlatch-link: move the code to redlatch-service.",
+    );
 }
 
 #[test]

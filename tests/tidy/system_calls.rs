@@ -12,14 +12,14 @@ struct RestrictedCall {
     instead: &'static str,
 }
 
-const CONFIG: &str = "proto/link/src/config/";
-const SUPERVISOR: &str = "proto/link/src/supervisor.rs";
+const CONFIG: &str = "proto/base/src/config/";
+const SUPERVISOR: &str = "proto/service/src/supervisor.rs";
 
 const RESTRICTED_CALLS: [RestrictedCall; 9] = [
     RestrictedCall {
         call: "SystemTime::now",
         with: "",
-        allowed_files: &["proto/link/src/world.rs"],
+        allowed_files: &["proto/base/src/world.rs"],
         instead: "redlatch_link::world, which works in the simulated world too",
     },
     RestrictedCall {
@@ -28,9 +28,9 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         // Simulated calls are ordered by the true clock, because the clock of a simulated process
         // may run at another speed.
         allowed_files: &[
-            "proto/link/src/transport/simulated.rs",
-            "proto/link/src/world.rs",
-            "proto/link/src/world/",
+            "proto/base/src/transport/simulated.rs",
+            "proto/base/src/world.rs",
+            "proto/base/src/world/",
             "raft/src/runtime.rs",
         ],
         instead: "redlatch_link::world::Monotonic",
@@ -39,13 +39,13 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "fs::write(",
         with: "",
         // The engine writes its stop record after the disk has failed, so a plain write must do.
-        allowed_files: &["proto/link/src/file.rs", "raft/src/engine/rocks.rs"],
+        allowed_files: &["proto/base/src/file.rs", "raft/src/engine/rocks.rs"],
         instead: "redlatch_link::file::replace_file: whole or not at all, synced",
     },
     RestrictedCall {
         call: "process::exit(",
         with: "",
-        allowed_files: &["proto/link/src/exit.rs"],
+        allowed_files: &["proto/base/src/exit.rs"],
         instead: "an ExitCode returned from main: destructors run, state is closed",
     },
     RestrictedCall {
@@ -62,9 +62,9 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         // The engine's writer and the diagnostics endpoint must work while the runtime is blocked.
         allowed_files: &[
             "raft/src/engine/rocks.rs",
-            "proto/link/src/diagnostics/endpoint.rs",
+            "proto/service/src/diagnostics/endpoint.rs",
             // This thread tells people what the blocked process waits for.
-            "proto/link/src/waiting.rs",
+            "proto/base/src/waiting.rs",
         ],
         instead: "redlatch_link::world::spawn: system threads do not exist in the simulated world",
     },
@@ -78,7 +78,11 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "env::var_os(",
         with: "",
         // Git passes data to its hooks in environment variables.
-        allowed_files: &[CONFIG, SUPERVISOR, "node/cli/src/environment.rs"],
+        allowed_files: &[
+            CONFIG,
+            "proto/base/src/file/credentials.rs",
+            "node/cli/src/environment.rs",
+        ],
         instead: "the configuration (flag over environment over file over default)",
     },
     RestrictedCall {
@@ -139,7 +143,7 @@ mod bad_examples {
             Source::parse("node/src/a.rs", text),
             Source::parse("node/src/b.rs", virtual_clock),
             Source::parse("tests/a.rs", text),
-            Source::parse("proto/link/src/world.rs", "std::time::Instant::now();\n"),
+            Source::parse("proto/base/src/world.rs", "std::time::Instant::now();\n"),
         ];
         let here = "node/src/a.rs";
         assert_eq!(

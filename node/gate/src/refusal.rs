@@ -186,8 +186,8 @@ impl From<Failure> for GateError {
     }
 }
 
-impl From<redlatch_link::store::StoreError> for GateError {
-    fn from(error: redlatch_link::store::StoreError) -> GateError {
+impl From<redlatch_service::store::StoreError> for GateError {
+    fn from(error: redlatch_service::store::StoreError) -> GateError {
         GateError::Failed(error.into())
     }
 }

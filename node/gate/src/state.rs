@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
-use redlatch_link::store::{Store, StoreError, Table};
 use redlatch_link::world::{self, Monotonic};
+use redlatch_service::store::{Store, StoreError, Table};
 use redlatch_types::records::{EffectClaimV1, Text};
 use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, TransactionId};
 
@@ -265,7 +265,7 @@ fn decode<T: Canonical>(bytes: &[u8]) -> Result<T, StoreError> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use redlatch_link::store::SimDisk;
+    use redlatch_service::store::SimDisk;
     use redlatch_types::Digest;
 
     use super::*;

@@ -9,7 +9,7 @@
 //! was killed between move and report sees from the ref that the move is done, and reports it.
 
 use redlatch_link::nodes::OpenRollback;
-use redlatch_link::store::Store;
+use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, RollbackOrderV1, Text};

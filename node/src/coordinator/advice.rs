@@ -16,10 +16,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_journal::Authority;
 use redlatch_journal::authority::IntentStage;
-use redlatch_link::logs::INTENT_ID;
 use redlatch_link::world::{self, JoinHandle};
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
+use redlatch_service::logs::INTENT_ID;
 use redlatch_types::records::{AuthorityVariant, FindingsV1, RosterVerifier};
 use redlatch_types::{Canonical, IntentDigest};
 

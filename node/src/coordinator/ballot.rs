@@ -25,10 +25,10 @@ use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1, SealedAnswer
 use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, Step, Terms};
 use redlatch_journal::IndexKey;
 use redlatch_journal::authority::IntentStage;
-use redlatch_link::logs::INTENT_ID;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
+use redlatch_service::logs::INTENT_ID;
 use redlatch_types::command::RawCommand;
 use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
 use redlatch_types::policy::RequiredSigners;

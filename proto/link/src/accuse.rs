@@ -5,13 +5,12 @@
 
 use std::time::Duration;
 
+use redlatch_base::client_type;
+use redlatch_base::transport::Link;
+use redlatch_base::world;
 use redlatch_proto::v1::AlarmRequest;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_types::{Canonical, Envelope};
-
-use crate::client_type;
-use crate::transport::Link;
-use crate::world;
 
 /// Timeout of one call to the sentinel.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -39,6 +39,8 @@ mod trust;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::transport::{Dialer, TransportError};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::{Applied, InForceV1};
@@ -55,8 +57,6 @@ use history::HistorySearch;
 pub use trust::{Trust, TrustError, TrustV1};
 
 use crate::nodes::{self, CallError, Nodes};
-use crate::transport::{Dialer, TransportError};
-use crate::world::{self, Monotonic};
 
 /// Timeout for the first leaf of an answer, and for each further leaf.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);

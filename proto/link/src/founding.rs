@@ -8,17 +8,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::file;
+use redlatch_base::identity::{PeerIdentity, Role};
+use redlatch_base::setup::SetupFailure;
+use redlatch_base::transport::{Dialer, Link, TransportError};
+use redlatch_base::{client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::founding_client::FoundingClient;
 use redlatch_types::records::{BundleV1, FoundingWordV1, Text};
 use redlatch_types::{Canonical, Digest, Envelope, Scope, SigningKey};
 use tonic::Status;
-
-use crate::file;
-use crate::identity::{PeerIdentity, Role};
-use crate::setup::SetupFailure;
-use crate::transport::{Dialer, Link, TransportError};
-use crate::{client_type, world};
 
 /// Name of the bundle file, beside the genesis.
 pub const BUNDLE_FILE: &str = "bundle";

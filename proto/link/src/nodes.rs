@@ -35,6 +35,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::identity::{PeerIdentity, Role};
+use redlatch_base::transport::{Dialer, Link, NotTrusted, TransportError};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Reply};
@@ -46,14 +49,11 @@ use redlatch_types::{
 };
 use tonic::{Request, Response, Status};
 
-use crate::exit::{ExitCode, ProcessError};
-use crate::identity::{PeerIdentity, Role};
-use crate::transport::{Dialer, Link, NotTrusted, TransportError};
 use attempts::Attempts;
 use call::{AttemptOutcome, call};
 
 /// A generated client of one node.
-type Client = crate::client_type!(v1::authority_client::AuthorityClient);
+type Client = redlatch_base::client_type!(v1::authority_client::AuthorityClient);
 
 /// Timeout of one attempt on one node.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);

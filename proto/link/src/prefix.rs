@@ -5,9 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use redlatch_base::config::nearest;
 use redlatch_types::records::ORGANISM_REALM;
-
-use crate::config::nearest;
 
 const BRANCHES: &str = "refs/heads/";
 /// The refs that a prefix may be about. Benchmarks use the last.

@@ -162,7 +162,7 @@ async fn run_evaluator(
 #[cfg(all(test, not(madsim)))]
 mod tests {
     use futures::future::BoxFuture;
-    use redlatch_link::diagnostics::Registry;
+    use redlatch_service::diagnostics::Registry;
     use redlatch_types::IntentDigest;
     use redlatch_types::records::VoteVerdict;
 

@@ -13,9 +13,9 @@ use std::sync::{Arc, PoisonError};
 
 use rand_core::RngCore;
 use redlatch_ballot::FrozenIntent;
-use redlatch_link::logs::INTENT_ID;
-use redlatch_link::store::Store;
 use redlatch_link::world;
+use redlatch_service::logs::INTENT_ID;
+use redlatch_service::store::Store;
 use redlatch_types::records::FindingsV1;
 use redlatch_types::{Digest, IntentDigest, Refusal};
 use tokio::sync::{Mutex, Semaphore};

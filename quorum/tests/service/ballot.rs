@@ -3,9 +3,9 @@
 use redlatch_ballot::coordinator::Abstention;
 use redlatch_ballot::messages::SealedAnswerV1;
 use redlatch_link::Role;
-use redlatch_link::store::SyncFailure;
 use redlatch_proto::v1;
 use redlatch_proto::v1::voter_answer::Result as Wire;
+use redlatch_service::store::SyncFailure;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{

@@ -1,6 +1,6 @@
 //! Tests key shares at rest, and the change from one quorum key to the next.
 
-use redlatch_link::store::{SimDisk, Store, Table};
+use redlatch_service::store::{SimDisk, Store, Table};
 use redlatch_types::KeyEpoch;
 use redlatch_verifier::store::StorageError;
 use redlatch_verifier::{FatalCause, StartFailure, VaultError};

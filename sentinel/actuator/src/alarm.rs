@@ -13,4 +13,4 @@ pub enum FatalCause {
 }
 
 /// The alarm that stops the process.
-pub(crate) type Alarm = redlatch_link::alarm::Alarm<FatalCause>;
+pub(crate) type Alarm = redlatch_service::alarm::Alarm<FatalCause>;

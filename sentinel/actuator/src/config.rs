@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use redlatch_link::logs::Logs;
-use redlatch_link::store::is_new;
+use redlatch_link::setup;
 use redlatch_link::transport::{self, Credentials, Tls};
-use redlatch_link::{pins, setup};
+use redlatch_service::logs::Logs;
+use redlatch_service::pins;
+use redlatch_service::store::is_new;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::policy::Policy;
 use redlatch_types::{Envelope, SigningKey};

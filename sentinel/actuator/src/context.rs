@@ -17,13 +17,13 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use redlatch_link::alarm::Stopping;
-use redlatch_link::failpoint;
 use redlatch_link::follow::Trust;
 use redlatch_link::nodes::Nodes;
-use redlatch_link::store::Store;
-use redlatch_link::stored_state::StoredState;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_service::alarm::Stopping;
+use redlatch_service::failpoint;
+use redlatch_service::store::Store;
+use redlatch_service::stored_state::StoredState;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event, Ground};
 use redlatch_types::in_force::HistoryStartV1;

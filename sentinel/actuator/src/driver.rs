@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_link::alarm::Stopping;
 use redlatch_link::nodes::Retry;
-use redlatch_link::store::Store;
-use redlatch_link::{failpoint, world};
+use redlatch_link::world;
+use redlatch_service::alarm::Stopping;
+use redlatch_service::failpoint;
+use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::{Canonical, Digest, Envelope, LatchNumber};
 

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use redlatch_link::diagnostics::{
+use redlatch_link::world::Monotonic;
+use redlatch_service::diagnostics::{
     Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, Registry,
 };
-use redlatch_link::world::Monotonic;
 use redlatch_types::{Digest, LatchNumber, OutboxEpoch};
 
 use crate::attempts::SafetyCommand;

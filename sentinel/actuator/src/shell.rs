@@ -5,13 +5,13 @@ use std::future::Future;
 use redlatch_actuator::config::ActuatorFiles;
 use redlatch_actuator::store::knows_no_journal;
 use redlatch_actuator::{ActuatorConfig, ActuatorParts, ActuatorProcess};
-use redlatch_link::diagnostics::{Condition, Diagnostics};
 use redlatch_link::exit::Failure;
 use redlatch_link::flaw::{Addresses, Flaw};
-use redlatch_link::shell::{HostResources, LATER_ROSTER, Service, Settings};
-use redlatch_link::store::{DataFolder, RedbStore};
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::{build_id, founding, world};
+use redlatch_service::diagnostics::{Condition, Diagnostics};
+use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
+use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_types::pins::ReportedPins;
 
 pub(super) struct Actuator;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_link::follow::TrustV1;
-use redlatch_link::store::{Pair, Store, StoreError, Table, clear};
+use redlatch_service::store::{Pair, Store, StoreError, Table, clear};
 use redlatch_types::event::Ground;
 use redlatch_types::{Canonical, GroundNumber, LatchNumber};
 
@@ -243,7 +243,7 @@ pub(crate) fn keep_known<S: Store>(
 #[cfg(test)]
 mod tests {
     use redlatch_journal::development::{Parties, genesis};
-    use redlatch_link::store::SimDisk;
+    use redlatch_service::store::SimDisk;
     use redlatch_types::event::GroundCause;
     use redlatch_types::in_force::InForceV1;
     use redlatch_types::records::{GenesisV1, PinnedParty};

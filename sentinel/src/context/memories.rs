@@ -11,8 +11,8 @@
 
 use std::sync::Arc;
 
-use redlatch_link::alarm::Stopping;
-use redlatch_link::store::Store;
+use redlatch_service::alarm::Stopping;
+use redlatch_service::store::Store;
 use redlatch_types::records::SentinelBeatV1;
 use redlatch_types::{Canonical, Envelope, Refusal};
 use redlatch_watch::Health;

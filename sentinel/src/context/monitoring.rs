@@ -10,9 +10,9 @@
 
 use std::sync::Arc;
 
-use redlatch_link::alarm::Stopping;
-use redlatch_link::store::Store;
 use redlatch_link::world;
+use redlatch_service::alarm::Stopping;
+use redlatch_service::store::Store;
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{ActionPayload, HeadsContradictV1, SovereignActionIntentV1, Text};

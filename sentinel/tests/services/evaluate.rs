@@ -108,7 +108,7 @@ async fn states_no_verdict_that_it_could_not_store() {
     let intent = parties.cluster.freeze_landing();
     parties
         .sentinel_disk
-        .fail_next_sync(redlatch_link::store::SyncFailure::Lost);
+        .fail_next_sync(redlatch_service::store::SyncFailure::Lost);
     let answer = parties.evaluate(intent).await;
     assert!(answer.is_err(), "{answer:?}");
     assert!(sentinel.ended().await.contains("the store failed"));

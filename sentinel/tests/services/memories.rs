@@ -2,9 +2,9 @@
 //! counter on other storage.
 
 use redlatch_link::Role;
-use redlatch_link::diagnostics::Readiness;
-use redlatch_link::store::SimDisk;
 use redlatch_proto::answer::NoAnswer;
+use redlatch_service::diagnostics::Readiness;
+use redlatch_service::store::SimDisk;
 use redlatch_types::records::*;
 use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch};
 

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use redlatch_link::diagnostics::Readiness;
-use redlatch_link::pins::{PartyService, meet};
 use redlatch_link::transport::{Dialer, Limits, Listener, Routes, serve};
 use redlatch_link::{Role, exit::chain};
+use redlatch_service::diagnostics::Readiness;
+use redlatch_service::pins::{PartyService, meet};
 use redlatch_types::records::AddedPinV1;
 use redlatch_types::{Bytes, Digest};
 

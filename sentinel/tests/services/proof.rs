@@ -1,6 +1,6 @@
 //! Tests the test pulses: without a recent one in the journal, no positive decision is possible.
 
-use redlatch_link::diagnostics::Readiness;
+use redlatch_service::diagnostics::Readiness;
 use redlatch_types::Refusal;
 use redlatch_types::command::RawCommand;
 
@@ -44,7 +44,7 @@ async fn a_test_pulse_that_is_not_stored_proves_nothing() {
     let (actuator, _) = parties.actuator().await;
     parties
         .actuator_disk
-        .fail_next_sync(redlatch_link::store::SyncFailure::Lost);
+        .fail_next_sync(redlatch_service::store::SyncFailure::Lost);
     let (_sentinel, readiness) = parties.sentinel("repo:refs/heads/").await;
     assert!(actuator.ended().await.contains("the store failed"));
     assert!(stop_path_fault(&readiness).is_some());

@@ -2,9 +2,9 @@
 //! stops.
 
 use redlatch_actuator::StartFailure as ActuatorStartFailure;
-use redlatch_link::store::SimDisk;
 use redlatch_sentinel::StartFailure as SentinelStartFailure;
 use redlatch_sentinel::rules::RulesConfig;
+use redlatch_service::store::SimDisk;
 use redlatch_types::records::*;
 use redlatch_types::{Digest, GroundNumber};
 

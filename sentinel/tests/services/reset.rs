@@ -160,7 +160,7 @@ async fn an_actuator_with_an_empty_store_holds_only_live_grounds() {
     parties.cluster.world(|world| {
         world.make_change(reset(&[2]));
     });
-    parties.actuator_disk = redlatch_link::store::SimDisk::new();
+    parties.actuator_disk = redlatch_service::store::SimDisk::new();
     let (actuator, narrowed) = parties.actuator().await;
     wait_until("narrowed", || async { narrowed.is_ready() }).await;
     assert!(holds(&parties, &[subject("agent")]).await);

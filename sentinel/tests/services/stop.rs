@@ -1,8 +1,8 @@
 //! Tests a RED from the officer's order to the closed outbox, while other parties are down.
 
 use redlatch_link::Role;
-use redlatch_link::store::SyncFailure;
 use redlatch_proto::answer::NoAnswer;
+use redlatch_service::store::SyncFailure;
 use redlatch_types::records::*;
 use redlatch_types::{Canonical, Digest, Envelope, Scope};
 
@@ -299,7 +299,7 @@ async fn hidden_latches_keep_hold_as_wide_as_it_is() {
     assert!(!compared.is_ready());
     sentinel.stop().await;
     // A sentinel without its outbox sends beats as if there had never been a RED.
-    parties.sentinel_disk = redlatch_link::store::SimDisk::new();
+    parties.sentinel_disk = redlatch_service::store::SimDisk::new();
     parties.cluster.set_hidden_from(Some(end));
     let (_actuator, narrowed) = parties.actuator().await;
     let (_sentinel, compared) = parties.sentinel("repo:refs/heads/").await;

@@ -8,11 +8,11 @@ use std::io;
 use std::time::Duration;
 
 use redlatch_link::exit::ProcessError;
-use redlatch_link::pins::meet;
 use redlatch_link::transport::{Credentials, Dialer, Failed, Link, failed, status_text};
 use redlatch_link::{PeerIdentity, Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
+use redlatch_service::pins::meet;
 use tokio::net::{TcpStream, lookup_host};
 use tonic::Status;
 

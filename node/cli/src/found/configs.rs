@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 
 use redlatch_link::config;
 use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::logs::Logs;
 use redlatch_link::transport::Tls;
 use redlatch_node::NodeConfig;
 use redlatch_node::config::{ArchiveConfig, DiskConfig, KeyFiles, Listen, TimingConfig};
+use redlatch_service::logs::Logs;
 use redlatch_types::Digest;
 
 use super::bundle::Bundle;

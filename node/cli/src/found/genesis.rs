@@ -11,7 +11,7 @@ use redlatch_journal::founding::{self, Terms};
 use redlatch_journal::registry::SERVED_LEVEL;
 use redlatch_link::config::ExplicitSettings;
 use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::pins::{self, SentinelPolicy};
+use redlatch_service::pins::{self, SentinelPolicy};
 use redlatch_types::pins::any_build;
 use redlatch_types::records::{
     ActorKind, AttestationClass, ClientIdentityV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,

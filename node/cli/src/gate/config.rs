@@ -11,9 +11,9 @@ use redlatch_gate::{Bounds, Gate, GateError, GateParts, Host, gate_config_error}
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::Failure;
 use redlatch_link::nodes::{self, Nodes};
-use redlatch_link::store::{DataFolder, RedbStore, StoreError};
 use redlatch_link::transport::{Credentials, Dialer, Tls};
 use redlatch_link::{keys, setup};
+use redlatch_service::store::{DataFolder, RedbStore, StoreError};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::records::{ActorKind, ClientIdentityV1, GenesisV1, OrganismKind};
 use redlatch_types::roster_chain::RosterChain;

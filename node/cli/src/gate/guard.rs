@@ -14,12 +14,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_gate::gate_config_error;
-use redlatch_link::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_link::exit::Failure;
 use redlatch_link::transport::{self, Dialer, Link};
 use redlatch_link::{PeerIdentity, Role, client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
+use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_types::Name;
 use redlatch_types::records::RosterV1;
 use tokio::signal::unix::Signal;

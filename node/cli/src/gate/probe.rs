@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use redlatch_gate::{GateError, Refused};
 use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::store::StoreError;
 use redlatch_link::world::Monotonic;
+use redlatch_service::store::StoreError;
 use sha1_checked::Sha1;
 use sha2::{Digest as _, Sha256};
 

@@ -14,13 +14,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile};
-use redlatch_link::diagnostics::{
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::world;
+use redlatch_service::diagnostics::{
     self, CertificateStatus, Condition, Counter, CounterName, Diagnostics, Endpoint, Gauge,
     GaugeName, Registry,
 };
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::supervisor::{self, Notification};
-use redlatch_link::world;
+use redlatch_service::supervisor::{self, Notification};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::config::LoadedGate;

@@ -11,11 +11,11 @@
 use std::time::Duration;
 
 use rand_core::RngCore;
+use redlatch_base::world;
 use redlatch_types::Digest;
 use redlatch_types::records::RosterV1;
 
 use super::{Follower, SyncState, Wanted};
-use crate::world;
 
 /// Timeout for a majority to say how far the journal is.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);

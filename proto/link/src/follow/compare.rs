@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use redlatch_base::world::Monotonic;
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::records::{RosterV1, StatusV1};
 use redlatch_types::{
@@ -27,7 +28,6 @@ use redlatch_types::{
 
 use super::Follower;
 use crate::nodes::{CallError, Nodes};
-use crate::world::Monotonic;
 
 /// How long the reader tries to reach a read point. A faulty node may have invented it.
 const READ_POINT_LIFETIME: Duration = Duration::from_secs(10);

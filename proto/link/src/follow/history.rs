@@ -15,6 +15,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::transport::{Dialer, TransportError};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::PublicKey;
 use redlatch_types::in_force::{KeptLeaves, NewHistory};
@@ -24,8 +26,6 @@ use redlatch_types::receipt::Receipt;
 
 use super::{CALL_DEADLINE, Follower, RECEIPT_DEADLINE, Trust, misbehaved};
 use crate::nodes::{CallError, Member, Nodes};
-use crate::transport::{Dialer, TransportError};
-use crate::world::{self, Monotonic};
 
 /// Longest time that one round of the search takes.
 const ROUND_TIME_MAX: Duration = Duration::from_secs(1);

@@ -19,11 +19,11 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use redlatch_base::transport::NotTrusted;
+use redlatch_base::world::{self, Monotonic};
 
 use super::call::AttemptOutcome;
 use super::trust::CertificateVerdicts;
-use crate::transport::NotTrusted;
-use crate::world::{self, Monotonic};
 
 /// How long a node may be silent before the next one is asked as well.
 const HEDGE_DELAY: Duration = Duration::from_millis(300);

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use redlatch_base::transport::{self, Failed, NotTrusted};
+use redlatch_base::world;
 use redlatch_proto::answer::NoAnswer;
 use tonic::{Code, Request, Response, Status};
 
 use super::CallError;
-use crate::transport::{self, Failed, NotTrusted};
-use crate::world;
 
 /// How an attempt ended.
 #[derive(Debug, PartialEq, Eq)]

@@ -13,6 +13,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use redlatch_base::exit::{ExitCode, ProcessError};
+use redlatch_base::identity::{PeerIdentity, Role};
+use redlatch_base::transport::{Dialer, TransportError};
+use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::RosterEpoch;
 use redlatch_types::chain::roster_epoch_of;
@@ -21,10 +25,6 @@ use redlatch_types::roster_chain::{RefusedLink, RosterChain, Step};
 
 use super::call::call;
 use super::{CallError, Client, Nodes, client};
-use crate::exit::{ExitCode, ProcessError};
-use crate::identity::{PeerIdentity, Role};
-use crate::transport::{Dialer, TransportError};
-use crate::world::{self, Monotonic};
 
 /// How long to wait for the other nodes once one has answered.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(250);

@@ -140,8 +140,9 @@ fn unanswered<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(
 
 #[cfg(all(test, not(madsim)))]
 mod tests {
+    use redlatch_base::exit::{ExitCode, ProcessError};
+
     use super::*;
-    use crate::exit::{ExitCode, ProcessError};
 
     #[test]
     fn stays_indeterminate_after_one_unknown_outcome() {

@@ -1,7 +1,8 @@
 //! Decides when rejected certificates make further attempts of a call pointless.
 
+use redlatch_base::transport::NotTrusted;
+
 use super::call::AttemptOutcome;
-use crate::transport::NotTrusted;
 
 /// Records whether any node and this process accept each other's certificates. A single node may be wrong about a
 /// certificate, because of its clock or its pins. If all reachable nodes agree, a retry cannot help.

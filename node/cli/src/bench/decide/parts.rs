@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::store::{DataFolder, RedbStore, Store, Table};
 use redlatch_link::world::Monotonic;
 use redlatch_proto::v1::leaf_at::At;
+use redlatch_service::store::{DataFolder, RedbStore, Store, Table};
 use redlatch_types::IntentDigest;
 use redlatch_types::in_force::InForceV1;
 use redlatch_types::policy::RequiredSigners;

@@ -1,0 +1,37 @@
+//! `redlatch-base`, what every redlatch program needs: configuration, identity, transport, files and clocks.
+//!
+//! ```text
+//!   config ──▶ T                        certificate ──▶ identity (spiffe://organism/role/name)
+//!   exit: errors and exit codes              │
+//!   world: clock, tasks, randomness     transport: Dialer ─▶ Link ═ mutual TLS ═▶ Listener ─▶ services
+//!   keys, file: survive power loss                                                caller(&request)
+//! ```
+//!
+//! With `--cfg madsim` the same names run in a simulation. There the transport has no TLS, and time and randomness come
+//! from the seed. So code above this crate needs no `cfg`.
+//!
+//! This crate must not decide what a caller may do, or know a method of the cluster. Laptops build it, so it must not
+//! depend on a database, a command line parser or a log subscriber. Other crates use it through `redlatch-link`.
+
+#![forbid(unsafe_code)]
+
+pub mod build_id;
+pub mod certificate;
+pub mod config;
+#[cfg(not(madsim))]
+pub mod descriptors;
+pub mod exit;
+pub mod file;
+pub mod flaw;
+pub mod identity;
+pub mod keys;
+#[cfg(not(madsim))]
+pub mod private_memory;
+pub mod setup;
+pub mod text;
+pub mod transport;
+pub mod validity;
+pub mod waiting;
+pub mod world;
+
+pub use identity::{PeerIdentity, Role};

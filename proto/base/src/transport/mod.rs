@@ -1,0 +1,119 @@
+//! Calls between processes: gRPC over mutual TLS, or over the simulated network.
+//!
+//! ```text
+//!   Dialer ── channel(address, peer) ──▶ Link ═══ TLS 1.3, both certificates ═══▶ Listener ── serve ──▶ Routes
+//!     ▲                                                                              ▲            │
+//!     └──────────── Credentials (certificate, key, authority, pins; reloadable) ─────┘     caller(&request)
+//! ```
+//!
+//! [`failed`] classifies failed calls, for example by rejected certificates.
+//!
+//! Both worlds have the same names and signatures, so code that calls or serves needs no `cfg`. Each method decides by
+//! [`caller`] what a caller may do. This module knows no methods.
+//!
+//! The simulation has no TLS. There a link writes its identity into the metadata of each request, and the listener
+//! applies the same admission rule to it. The real transport never reads that metadata.
+
+mod address;
+mod config;
+mod error;
+mod failure;
+
+#[cfg(madsim)]
+#[path = "simulated.rs"]
+mod world;
+
+#[cfg(not(madsim))]
+mod calls;
+#[cfg(not(madsim))]
+mod credentials;
+#[cfg(not(madsim))]
+mod dialer;
+#[cfg(not(madsim))]
+mod expiring;
+#[cfg(all(feature = "outside-http", not(madsim)))]
+mod external;
+#[cfg(all(feature = "outside-http", not(madsim)))]
+mod https;
+#[cfg(not(madsim))]
+mod last_message;
+#[cfg(not(madsim))]
+mod listener;
+#[cfg(not(madsim))]
+mod own_threads;
+#[cfg(not(madsim))]
+mod pending;
+#[cfg(not(madsim))]
+mod verify;
+#[cfg(not(madsim))]
+mod world {
+    pub use super::calls::{CallPermit, call_permit};
+    pub use super::credentials::{Credentials, read_certificate};
+    pub use super::dialer::{CallerHeader, Dialer, Link};
+    pub use super::last_message::LinkChannel;
+    pub use super::listener::{Listener, Routes, caller, serve};
+}
+
+#[cfg(not(madsim))]
+pub use address::not_bound;
+pub use address::{check_address, check_addresses, loopback_only};
+pub use config::{Limits, Tls};
+pub use error::TransportError;
+#[cfg(all(feature = "outside-http", not(madsim)))]
+pub use external::ExternalConnector;
+pub use failure::{Failed, NotTrusted, Rejection, failed, status_text};
+#[cfg(all(feature = "outside-http", not(madsim)))]
+pub use https::{HttpError, HttpService};
+#[cfg(madsim)]
+pub use world::{Arrival, Fate, watch};
+pub use world::{
+    CallPermit, CallerHeader, Credentials, Dialer, Link, Listener, Routes, call_permit, caller,
+    serve,
+};
+#[cfg(not(madsim))]
+pub use world::{LinkChannel, read_certificate};
+
+/// Names the type of a generated client that calls through a [`Link`]: `client_type!(path::to::NodeClient)`.
+///
+/// The value is `NodeClient::with_interceptor(link.channel(), link.introduction())` in both worlds.
+#[cfg(not(madsim))]
+#[macro_export]
+macro_rules! client_type {
+    ($($client:ident)::+) => {
+        $($client)::+<
+            tonic::service::interceptor::InterceptedService<
+                $crate::transport::LinkChannel,
+                $crate::transport::CallerHeader,
+            >
+        >
+    };
+}
+
+/// Names the type of a generated client that calls through a [`Link`]: `client_type!(path::to::NodeClient)`.
+#[cfg(madsim)]
+#[macro_export]
+macro_rules! client_type {
+    ($($client:ident)::+) => {
+        $($client)::+<tonic::transport::Channel, $crate::transport::CallerHeader>
+    };
+}
+
+/// Names the type of a generated server, for [`Routes::service`]: `server_type!(path::to::NodeServer<Service>)`.
+///
+/// The value is `NodeServer::new(service)` in both worlds.
+#[cfg(not(madsim))]
+#[macro_export]
+macro_rules! server_type {
+    ($($server:ident)::+ < $service:ty >) => {
+        $($server)::+<$service>
+    };
+}
+
+/// Names the type of a generated server, for [`Routes::service`]: `server_type!(path::to::NodeServer<Service>)`.
+#[cfg(madsim)]
+#[macro_export]
+macro_rules! server_type {
+    ($($server:ident)::+ < $service:ty >) => {
+        $($server)::+<$service, tonic::codegen::IdentityInterceptor>
+    };
+}

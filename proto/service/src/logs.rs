@@ -1,0 +1,126 @@
+//! Logs: one record per line on standard error, as JSON or text, with RFC 3339 times in UTC.
+//!
+//! Records about an intent have its digest in the field [`INTENT_ID`]. Secrets have no `Debug` or `Display`, so they
+//! cannot get into a record. Nothing is filtered here.
+
+#[cfg(not(madsim))]
+mod stderr;
+
+use redlatch_base::exit::{ExitCode, ProcessError};
+use serde::{Deserialize, Serialize};
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::time::SystemTime;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+/// The field with the digest of the intent that a record is about.
+pub const INTENT_ID: &str = "intent_id";
+
+/// The `[logs]` section of a configuration file.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Logs {
+    /// How a record is written.
+    pub format: Format,
+    /// Which records are written, in `tracing` filter syntax: `info,redlatch_raft=debug`.
+    pub filter: String,
+}
+
+impl Default for Logs {
+    fn default() -> Logs {
+        Logs {
+            format: Format::Text,
+            filter: "info".into(),
+        }
+    }
+}
+
+/// How a record is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Format {
+    /// One JSON object per line, fields at the top level.
+    Json,
+    /// One readable line.
+    Text,
+}
+
+/// Why logging could not be set up.
+#[derive(Debug, thiserror::Error)]
+pub enum LogsError {
+    /// The filter is not in the filter syntax.
+    #[error("logs.filter `{filter}` is not a valid filter")]
+    Filter {
+        /// What was configured.
+        filter: String,
+        /// What is wrong with it.
+        source: tracing_subscriber::filter::ParseError,
+    },
+    /// A subscriber is installed already.
+    #[error("logging is already set up in this process")]
+    AlreadySetUp,
+}
+
+impl ProcessError for LogsError {
+    fn code(&self) -> ExitCode {
+        match self {
+            LogsError::Filter { .. } => ExitCode::Usage,
+            LogsError::AlreadySetUp => ExitCode::Error,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        match self {
+            LogsError::Filter { .. } => Some("try `info` or `info,redlatch_raft=debug`".into()),
+            LogsError::AlreadySetUp => None,
+        }
+    }
+}
+
+/// Parses the filter that selects the records.
+///
+/// # Errors
+/// [`LogsError::Filter`].
+pub fn filter(logs: &Logs) -> Result<EnvFilter, LogsError> {
+    EnvFilter::try_new(&logs.filter).map_err(|source| LogsError::Filter {
+        filter: logs.filter.clone(),
+        source,
+    })
+}
+
+/// Installs the log subscriber of the process. Works only once.
+pub fn install(logs: &Logs) -> Result<(), LogsError> {
+    let filter = filter(logs)?;
+    #[cfg(not(madsim))]
+    let writer = stderr::writer;
+    #[cfg(madsim)]
+    let writer = std::io::stderr;
+    // A closed standard error must not end the process, so internal errors are not reported.
+    let layer = tracing_subscriber::fmt::layer()
+        .with_timer(SystemTime)
+        .with_writer(writer)
+        .with_ansi(false)
+        .log_internal_errors(false);
+    let base = tracing_subscriber::registry().with(filter);
+    let installed = match logs.format {
+        Format::Json => base.with(layer.json().flatten_event(true)).try_init(),
+        Format::Text => base.with(layer).try_init(),
+    };
+    installed.map_err(|_| LogsError::AlreadySetUp)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bad_filter_is_a_usage_error_that_names_it() {
+        let logs = Logs {
+            filter: "redlatch=loud=er".into(),
+            ..Logs::default()
+        };
+        let failure = install(&logs).expect_err("not a filter").failure();
+        assert_eq!(failure.code, ExitCode::Usage);
+        assert!(failure.text.contains("redlatch=loud=er"), "{failure}");
+    }
+}

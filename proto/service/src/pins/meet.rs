@@ -1,0 +1,237 @@
+//! Lets sentinel and actuator check each other's build and policy against the digests in the roster.
+//!
+//! They keep working together even if a digest differs, because a RED (the order to stop) counts from any build. The
+//! difference is logged, makes the sentinel unready, and appears in `redlatch status`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use redlatch_base::transport::{self, Credentials, Link};
+use redlatch_base::validity::Validity;
+use redlatch_base::{server_type, world};
+use redlatch_proto::v1;
+use redlatch_proto::v1::party_client::PartyClient;
+use redlatch_proto::v1::party_server::{Party, PartyServer};
+use redlatch_types::Digest;
+use redlatch_types::pins::ReportedPins;
+use redlatch_types::records::{OrganismKind, PinnedParty};
+use tokio::sync::watch;
+use tonic::{Request, Response, Status};
+
+use crate::diagnostics::Condition;
+
+/// Timeout of one call.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause between two checks. The other party may have been restarted meanwhile.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// Pause while a party differs from its pin or does not answer.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// What the roster in force pins for the other party. Clones share one value. The task that follows the journal keeps
+/// it current, because an act of the root can add builds while the processes run.
+#[derive(Clone, Debug)]
+pub struct ExpectedParty {
+    party: Arc<watch::Sender<PinnedParty>>,
+    kind: OrganismKind,
+}
+
+impl ExpectedParty {
+    /// What the roster pins at the start of this process.
+    #[must_use]
+    pub fn new(party: PinnedParty, kind: OrganismKind) -> ExpectedParty {
+        ExpectedParty {
+            party: Arc::new(watch::Sender::new(party)),
+            kind,
+        }
+    }
+
+    /// Takes the pins of a later roster.
+    pub fn update(&self, party: &PinnedParty) {
+        self.party.send_replace(party.clone());
+    }
+
+    fn check(&self, runs: &ReportedPins) -> Result<(), String> {
+        let party = self.party.borrow();
+        runs.check(&party, self.kind).map_err(|it| it.to_string())
+    }
+}
+
+/// The service that reports this process's build and policy, and checks those of the caller.
+#[derive(Clone, Debug)]
+pub struct PartyService {
+    /// Its certificate.
+    pub credentials: Credentials,
+    /// Build and policy of this process.
+    pub own: ReportedPins,
+    /// What the roster says about the caller, if only one party may use the listener.
+    pub caller: Option<ExpectedParty>,
+}
+
+impl PartyService {
+    /// The tonic service.
+    pub fn server(self) -> server_type!(PartyServer<PartyService>) {
+        PartyServer::new(self)
+    }
+}
+
+/// Returns how the caller differs from the roster. Empty if it does not.
+fn objection(expected: Option<&ExpectedParty>, caller: Option<&v1::RunsAs>) -> String {
+    let Some(expected) = expected else {
+        return String::new();
+    };
+    match caller.and_then(from_wire) {
+        None => "it does not say what it runs as".to_owned(),
+        Some(runs) => expected.check(&runs).err().unwrap_or_default(),
+    }
+}
+
+#[tonic::async_trait]
+impl Party for PartyService {
+    async fn meet(
+        &self,
+        request: Request<v1::MeetRequest>,
+    ) -> Result<Response<v1::MeetResponse>, Status> {
+        let who = transport::caller(&request)?.short();
+        let caller = request.get_ref().caller.as_ref();
+        let objection = objection(self.caller.as_ref(), caller);
+        if !objection.is_empty() {
+            tracing::error!(%who, %objection, "the caller differs from what the roster pins");
+        }
+        Ok(Response::new(v1::MeetResponse {
+            own: Some(to_wire(&self.own)),
+            objection,
+            certificate: Some(self.credentials.validity().into()),
+        }))
+    }
+}
+
+/// What a party says about itself and about its caller.
+#[derive(Clone, Debug)]
+pub struct PartyInfo {
+    /// Its build and policy.
+    pub runs_as: ReportedPins,
+    /// How the caller differs from what the roster pins. Empty if it does not.
+    pub objection: String,
+    /// Its certificate. Older builds do not send it.
+    pub certificate: Option<Validity>,
+}
+
+/// Exchanges build and policy with another party.
+///
+/// # Errors
+/// A message if there is no valid answer.
+pub async fn meet(
+    link: &Link,
+    own: Option<&ReportedPins>,
+    within: Duration,
+) -> Result<PartyInfo, String> {
+    let mut client = PartyClient::with_interceptor(link.channel(), link.interceptor());
+    let request = v1::MeetRequest {
+        caller: own.map(to_wire),
+    };
+    let answer = match world::timeout(within, client.meet(request)).await {
+        Ok(Ok(answer)) => answer.into_inner(),
+        Ok(Err(status)) => return Err(transport::status_text(&status)),
+        Err(late) => return Err(late.to_string()),
+    };
+    let theirs = answer.own.as_ref().and_then(from_wire);
+    Ok(PartyInfo {
+        runs_as: theirs.ok_or("it does not say what it runs as")?,
+        objection: answer.objection,
+        certificate: answer.certificate.map(Validity::from),
+    })
+}
+
+/// Checks the other party forever. `condition` is met while both sides match the roster.
+pub async fn monitor_party(
+    link: Link,
+    own: ReportedPins,
+    expected: ExpectedParty,
+    condition: Condition,
+) {
+    let name = link.peer().name.clone();
+    loop {
+        let checked = match meet(&link, Some(&own), CALL_TIMEOUT).await {
+            Ok(info) if !info.objection.is_empty() => Err(info.objection),
+            Ok(info) => expected.check(&info.runs_as),
+            Err(why) => Err(why),
+        };
+        let pause = match checked {
+            Ok(()) => {
+                condition.met();
+                RECHECK_INTERVAL
+            }
+            Err(why) => {
+                condition.unmet(format!("{name}: {why}"));
+                RETRY_PAUSE
+            }
+        };
+        world::sleep(pause).await;
+    }
+}
+
+fn to_wire(runs: &ReportedPins) -> v1::RunsAs {
+    let bytes = |digest: Digest| digest.0.to_vec();
+    v1::RunsAs {
+        build: bytes(runs.build),
+        builds: bytes(runs.builds),
+        policy: bytes(runs.policy),
+    }
+}
+
+fn from_wire(runs: &v1::RunsAs) -> Option<ReportedPins> {
+    let digest = |bytes: &[u8]| bytes.try_into().ok().map(Digest);
+    Some(ReportedPins {
+        build: digest(&runs.build)?,
+        builds: digest(&runs.builds)?,
+        policy: digest(&runs.policy)?,
+    })
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use redlatch_types::SigningKey;
+
+    use super::*;
+
+    #[test]
+    fn objects_to_a_pinned_caller_that_differs_or_says_nothing() {
+        let own = ReportedPins {
+            build: Digest::of(b"build"),
+            builds: Digest::of(b"builds"),
+            policy: Digest::of(b"policy"),
+        };
+        let party = PinnedParty {
+            name: "sentinel".parse().unwrap(),
+            key: SigningKey::from_seed([1; 32]).public_key(),
+            builds_digest: own.builds,
+            policy_digest: own.policy,
+            added_builds: Vec::new(),
+            added_policies: Vec::new(),
+        };
+        assert_eq!(objection(None, None), "");
+        let pinned = ExpectedParty::new(party.clone(), OrganismKind::Production);
+        let objection = |caller: Option<&v1::RunsAs>| objection(Some(&pinned), caller);
+        assert_eq!(objection(Some(&to_wire(&own))), "");
+        let mut other = own;
+        other.policy = Digest::ZERO;
+        let cases = [None, Some(v1::RunsAs::default()), Some(to_wire(&other))];
+        for case in cases {
+            assert_ne!(objection(case.as_ref()), "", "{case:?}");
+        }
+        // Acts of the root add a list of builds and a policy while this process runs.
+        let mut later = own;
+        later.builds = Digest::of(b"later builds");
+        assert_ne!(objection(Some(&to_wire(&later))), "");
+        let mut party = party;
+        party.added_builds.push(later.builds);
+        pinned.update(&party);
+        assert_eq!(objection(Some(&to_wire(&later))), "");
+        later.policy = Digest::of(b"later policy");
+        assert_ne!(objection(Some(&to_wire(&later))), "");
+        party.added_policies.push(later.policy);
+        pinned.update(&party);
+        assert_eq!(objection(Some(&to_wire(&later))), "");
+        assert_eq!(objection(Some(&to_wire(&own))), "");
+    }
+}

@@ -1,0 +1,95 @@
+//! The servers and tasks of a started service, and how they stop together.
+
+use std::fmt::Display;
+use std::future::Future;
+use std::time::Duration;
+
+use futures::future::{join_all, select_all};
+use redlatch_base::transport::{self, Listener, Routes, TransportError};
+use redlatch_base::world::{self, JoinHandle};
+use tokio::sync::watch;
+
+/// Longest wait for tasks that were aborted. A task that hangs in the disk does not end earlier.
+const ABORT_WAIT: Duration = Duration::from_secs(1);
+
+/// The servers and tasks of a service.
+#[derive(Debug, Default)]
+pub struct Running {
+    stop: watch::Sender<bool>,
+    servers: Vec<JoinHandle<Result<(), TransportError>>>,
+    tasks: Vec<JoinHandle<()>>,
+}
+
+/// Why a service ended without being asked to.
+#[derive(Debug)]
+pub enum Ended<C> {
+    /// The process must stop.
+    Fatal(C),
+    /// A server ended by itself.
+    Server(TransportError),
+}
+
+impl Running {
+    /// Starts to answer on a listener.
+    pub fn serve(&mut self, listener: Listener, routes: Routes) {
+        let server = transport::serve(listener, routes, self.stopped());
+        self.servers.push(world::spawn(server));
+    }
+
+    /// Returns when the service begins to stop. A stream that a caller keeps open must end then,
+    /// because the servers wait for open calls.
+    pub fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut stopped = self.stop.subscribe();
+        async move {
+            // An error means that the sender was dropped, which stops the service as well.
+            let _ = stopped.wait_for(|stopped| *stopped).await;
+        }
+    }
+
+    /// Starts a task that runs until the service stops.
+    pub fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.push(world::spawn(task));
+    }
+
+    /// Runs until `stop` resolves, then lets open calls finish. Ends at once if `fatal` resolves.
+    ///
+    /// # Errors
+    /// [`Ended`], if `stop` was not the reason.
+    pub async fn run<C>(
+        mut self,
+        fatal: impl Future<Output = C>,
+        stop: impl Future<Output = ()>,
+    ) -> Result<(), Ended<C>> {
+        let ended = tokio::select! {
+            biased;
+            cause = fatal => Err(Ended::Fatal(cause)),
+            (ended, _, _) = select_all(self.servers.iter_mut()) => Err(Ended::Server(server_error(ended))),
+            () = stop => Ok(()),
+        };
+        for task in &self.tasks {
+            task.abort();
+        }
+        self.stop.send_replace(true);
+        if ended.is_ok() {
+            // An error of a server while it stops does no harm.
+            join_all(self.servers).await;
+            join_all(self.tasks).await;
+        } else {
+            for server in &self.servers {
+                server.abort();
+            }
+            // The next process can then use the addresses and the store.
+            let all = async { (join_all(self.servers).await, join_all(self.tasks).await) };
+            let _ = world::timeout(ABORT_WAIT, all).await;
+        }
+        ended
+    }
+}
+
+fn server_error<J: Display>(ended: Result<Result<(), TransportError>, J>) -> TransportError {
+    match ended {
+        Ok(Err(error)) => error,
+        Ok(Ok(())) => TransportError::Stopped("it ended early".to_owned()),
+        Err(join) => TransportError::Stopped(join.to_string()),
+    }
+}
