@@ -21,7 +21,7 @@ check() {
         # redlatch-sim depends on every service crate, so clippy also checks those crates for the simulated world.
         clippy-sim)
             RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }--cfg madsim" \
-                cargo clippy --profile sim -p redlatch-sim --all-targets -- -D warnings
+                cargo clippy --profile sim -p redlatch-sim -p redlatch-store --all-targets -- -D warnings
             ;;
         *)
             echo "check: unknown step $1; steps: fmt, clippy, clippy-sim" >&2

@@ -15,8 +15,9 @@ fi
 
 export RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }--cfg madsim"
 began=$SECONDS
-# redlatch-raft also has tests in this world, about clusters whose membership changes.
-simulated=(-p redlatch-sim -p redlatch-raft)
+# redlatch-raft also has tests in this world, about clusters whose membership changes. redlatch-store tests
+# its simulated disk there.
+simulated=(-p redlatch-sim -p redlatch-raft -p redlatch-store)
 cargo build --profile sim "${simulated[@]}" --bins --tests
 echo "simulated suite: built in $((SECONDS - began)) s"
 began=$SECONDS

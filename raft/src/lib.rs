@@ -42,7 +42,6 @@ mod chain;
 pub mod config;
 pub mod cosign;
 pub mod depose;
-pub mod engine;
 pub mod entry;
 mod exchange;
 mod floor;
@@ -80,4 +79,5 @@ pub mod standing;
 mod state_time_monitor;
 pub mod wire;
 
+pub use redlatch_store as engine;
 pub use redlatch_tiles as tile_folder;

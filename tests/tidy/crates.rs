@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 18] = [
+const EDGES: [(&str, &[&str]); 19] = [
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
     ("redlatch-proto", &["types"]),
@@ -22,10 +22,13 @@ const EDGES: [(&str, &[&str]); 18] = [
     ("redlatch-journal", &["types"]),
     ("redlatch-ballot", &["types"]),
     ("redlatch-watch", &["types"]),
+    ("redlatch-store", &["types", "journal"]),
     ("redlatch-tiles", &["types", "link", "service", "journal"]),
     (
         "redlatch-raft",
-        &["types", "proto", "link", "service", "journal", "tiles"],
+        &[
+            "types", "proto", "link", "service", "journal", "store", "tiles",
+        ],
     ),
     (
         "redlatch-verifier",
@@ -96,11 +99,12 @@ const IMPURE: [&str; 19] = [
 
 /// Packages that sentinel and actuator must not depend on. A fault in nodes, consensus or quorum
 /// must not stop them from stopping the organism.
-const POSITIVE: [&str; 13] = [
+const POSITIVE: [&str; 14] = [
     "redlatch",
     "redlatch-gate",
     "redlatch-node",
     "redlatch-raft",
+    "redlatch-store",
     "redlatch-journal",
     "redlatch-verifier",
     "redlatch-ballot",

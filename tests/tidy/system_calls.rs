@@ -39,7 +39,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "fs::write(",
         with: "",
         // The engine writes its stop record after the disk has failed, so a plain write must do.
-        allowed_files: &["proto/base/src/file.rs", "raft/src/engine/rocks.rs"],
+        allowed_files: &["proto/base/src/file.rs", "raft/store/src/rocks.rs"],
         instead: "redlatch_link::file::replace_file: whole or not at all, synced",
     },
     RestrictedCall {
@@ -61,7 +61,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         with: "",
         // The engine's writer and the diagnostics endpoint must work while the runtime is blocked.
         allowed_files: &[
-            "raft/src/engine/rocks.rs",
+            "raft/store/src/rocks.rs",
             "proto/service/src/diagnostics/endpoint.rs",
             // This thread tells people what the blocked process waits for.
             "proto/base/src/waiting.rs",

@@ -4,14 +4,14 @@
 use super::StorageFault;
 
 /// The newest format that this release reads. From format 2 on, old leaves may be in a folder of
-/// files ([`crate::archive`]), and the journal may have begun a new history.
+/// files (`redlatch_raft::archive`), and the journal may have begun a new history.
 pub const FORMAT: u32 = 2;
 
 /// The oldest format that this release reads.
 pub const FORMAT_MIN_READABLE: u32 = 1;
 
 /// Key of the record in [`Family::Meta`](super::Family::Meta).
-pub(crate) const FORMAT_KEY: &[u8] = b"format";
+pub const FORMAT_KEY: &[u8] = b"format";
 
 /// Which releases may read a store: eight bytes, two big-endian numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,12 +32,14 @@ impl FormatRecord {
 
     /// The record of a store that only releases with the current format can read: leaves have left
     /// it, or it was restored into a new history.
-    pub(crate) const CURRENT_ONLY: FormatRecord = FormatRecord {
+    pub const CURRENT_ONLY: FormatRecord = FormatRecord {
         format: FORMAT,
         reader_min: FORMAT,
     };
 
-    pub(crate) fn to_bytes(self) -> [u8; 8] {
+    /// The bytes that are stored under [`FORMAT_KEY`].
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; 8] {
         let mut bytes = [0; 8];
         bytes[..4].copy_from_slice(&self.format.to_be_bytes());
         bytes[4..].copy_from_slice(&self.reader_min.to_be_bytes());

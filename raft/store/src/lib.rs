@@ -1,5 +1,5 @@
-//! The store of a node: an ordered key-value store with six key spaces (families) behind one
-//! write-ahead log.
+//! `redlatch-store`, the store of a node: an ordered key-value store with six key spaces (families)
+//! behind one write-ahead log.
 //!
 //! ```text
 //!   log_store, machine, cosign
@@ -23,8 +23,10 @@
 //! 5. `open` refuses a damaged write-ahead log. Only `open_cutting` drops the damaged record and all
 //!    later ones. No process opens the store afterwards without the caller's mark in it.
 //!
-//! This module does not know what is stored. The modules that write define the layouts. It never
+//! This crate does not know what is stored: `redlatch-raft` defines the layouts. It never
 //! repairs, resumes or falls back by itself.
+
+#![forbid(unsafe_code)]
 
 mod batch;
 mod fault;
@@ -40,8 +42,7 @@ use std::future::Future;
 
 pub use batch::{Op, WriteBatch};
 pub use fault::{Fuse, StorageFault};
-pub(crate) use format::FORMAT_KEY;
-pub use format::{FORMAT, FORMAT_MIN_READABLE, FormatRecord};
+pub use format::{FORMAT, FORMAT_KEY, FORMAT_MIN_READABLE, FormatRecord};
 pub use frame::{framed, unframed};
 #[cfg(not(madsim))]
 pub use rocks::{BALLAST_BYTES, DB_FOLDER, RocksEngine, RocksOptions, StoreLock};
