@@ -1,7 +1,7 @@
 //! The faults that end a running node, and the alarm that reports the first of them.
 
 use crate::engine::StorageFault;
-use crate::peers::PeerRow;
+use crate::peer::peers::PeerRow;
 
 /// Why the process must exit with an error. The node serves, votes and acknowledges nothing more.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

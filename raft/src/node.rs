@@ -26,41 +26,43 @@ use redlatch_types::{Envelope, Name, NodeId, Refusal, RosterEpoch};
 use tokio::sync::{Notify, watch};
 
 use crate::alarm::{Alarm, FatalCause};
-use crate::base::Beginning;
-use crate::bumps::BumpCounts;
-use crate::campaign::LastContact;
-use crate::config::{Raft, Timing, openraft_config};
-use crate::cosign::{CosignHold, CosignedHead, Cosigner, Fork, HeadKeys, NodeSigningKeys};
-use crate::depose::{self, Unlatched};
+use crate::apply::base::Beginning;
+use crate::apply::bumps::BumpCounts;
+use crate::apply::machine::{AppliedPosition, StateMachine};
 use crate::engine::{Engine, StorageFault, WriteBatch};
-use crate::forward;
-use crate::forwarded::Forwarded;
-use crate::leader_complaints::{GrievanceCounts, LeaderComplaints};
-use crate::links::{Links, PeerAddressError};
-use crate::log_store::LogStore;
-use crate::machine::{AppliedPosition, StateMachine};
-use crate::membership::Step;
-use crate::memory::PeerMemory;
-use crate::network::Network;
-use crate::offload::{self, ArchiveSettings, Offload};
-use crate::peers::PeerRow;
-use crate::planted::Hostile;
-use crate::proposal_queues::{
+use crate::heads::cosign::{CosignHold, CosignedHead, Cosigner, Fork, HeadKeys, NodeSigningKeys};
+use crate::leader::forwarded::Forwarded;
+use crate::leader::leader_complaints::{GrievanceCounts, LeaderComplaints};
+use crate::leader::proposal_queues::{
     Class, Committed, Proposal, ProposeError, ProposerLimits, QueueLengths, Queues,
 };
-use crate::propose::Proposer;
-use crate::read_point::{self, ReadPoint, ReadPointError};
-use crate::rejoin;
-use crate::rejoined::RejoinRecord;
-use crate::server::PeerService;
+use crate::log::config::{Raft, Timing, openraft_config};
+use crate::log::log_store::LogStore;
+use crate::members::membership::Step;
+use crate::members::rejoined::RejoinRecord;
+use crate::members::standing::Standing;
+use crate::peer::links::{Links, PeerAddressError};
+use crate::peer::memory::PeerMemory;
+use crate::peer::peers::PeerRow;
+use crate::planted::Hostile;
+use crate::rpc::network::Network;
+use crate::rpc::server::PeerService;
 use crate::shared::{RejoinedNodes, Shared, WallClock};
-use crate::standing::Standing;
-use crate::{campaign, exchange, hello};
+use crate::tasks::campaign;
+use crate::tasks::campaign::LastContact;
+use crate::tasks::depose::{self, Unlatched};
+use crate::tasks::exchange;
+use crate::tasks::forward;
+use crate::tasks::hello;
+use crate::tasks::offload::{self, ArchiveSettings, Offload};
+use crate::tasks::propose::Proposer;
+use crate::tasks::read_point::{self, ReadPoint, ReadPointError};
+use crate::tasks::rejoin;
 
 mod begin;
 mod leaves;
 
-pub use crate::rejoined::cut_log_mark;
+pub use crate::members::rejoined::cut_log_mark;
 pub use begin::BeginError;
 
 /// The configuration of a node.
@@ -535,7 +537,7 @@ impl<E: Engine> RaftNode<E> {
     /// # Errors
     /// Any fault of the store.
     pub fn chain(&self) -> Result<Vec<Receipt>, StorageFault> {
-        crate::chain::links(self.shared.log_store.engine())
+        crate::heads::chain::links(self.shared.log_store.engine())
     }
 
     /// Like [`RaftNode::chain`], without the changes up to roster `after`.
@@ -543,7 +545,7 @@ impl<E: Engine> RaftNode<E> {
     /// # Errors
     /// Any fault of the store.
     pub fn chain_after(&self, after: RosterEpoch) -> Result<Vec<Receipt>, StorageFault> {
-        crate::chain::links_from(self.shared.log_store.engine(), after.next())
+        crate::heads::chain::links_from(self.shared.log_store.engine(), after.next())
     }
 
     /// Sends a `LatchRed` command to every peer, once.

@@ -17,23 +17,23 @@ use tokio::sync::{Notify, watch};
 use tonic::{Request, Status};
 
 use crate::alarm::{Alarm, FatalCause};
+use crate::apply::machine::StateMachine;
 use crate::archive::Archive;
-use crate::campaign::LastContact;
-use crate::config::{Membership, Raft};
-use crate::cosign::{Cosigner, NodeSigningKeys};
 use crate::engine::Engine;
-use crate::forwarded::Forwarded;
-use crate::leader_complaints::LeaderComplaints;
-use crate::links::Links;
-use crate::log_store::LogStore;
-use crate::machine::StateMachine;
-use crate::membership::{Seats, Step};
-use crate::memory::PeerMemory;
-use crate::offload::Offload;
-use crate::proposal_queues::Queues;
-use crate::rejoined::{DiskCoveredSince, RejoinRecord};
-use crate::standing::Standing;
-use crate::wire;
+use crate::heads::cosign::{Cosigner, NodeSigningKeys};
+use crate::leader::forwarded::Forwarded;
+use crate::leader::leader_complaints::LeaderComplaints;
+use crate::leader::proposal_queues::Queues;
+use crate::log::config::{Membership, Raft};
+use crate::log::log_store::LogStore;
+use crate::members::membership::{Seats, Step};
+use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
+use crate::members::standing::Standing;
+use crate::peer::links::Links;
+use crate::peer::memory::PeerMemory;
+use crate::peer::wire;
+use crate::tasks::campaign::LastContact;
+use crate::tasks::offload::Offload;
 
 /// A wall clock: milliseconds since 1970. It is used only for this node's own readings.
 #[derive(Clone)]

@@ -31,7 +31,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "proto/base/src/transport/simulated.rs",
             "proto/base/src/world.rs",
             "proto/base/src/world/",
-            "raft/src/runtime.rs",
+            "raft/src/log/runtime.rs",
         ],
         instead: "redlatch_link::world::Monotonic",
     },

@@ -15,11 +15,11 @@ use redlatch_types::NodeId;
 use redlatch_types::records::OrganismKind;
 
 use super::{RaftNode, StartError};
-use crate::config::Raft;
 use crate::engine::Engine;
-use crate::hello;
+use crate::log::config::Raft;
 use crate::planted::Bug;
 use crate::shared::Shared;
+use crate::tasks::hello;
 
 /// How often a beginning checks for the first entry.
 const ENTRY_CHECKS_MAX: u32 = 40;

@@ -1,0 +1,188 @@
+//! Where the journal of a store begins: with the genesis, or with the act of the root that began a
+//! new history from a backup. [`crate::recovery::seed`] writes the store of such a history.
+//!
+//! | family | key | value | written |
+//! |---|---|---|---|
+//! | `Meta` | `seeding` | digest of the act | first |
+//! | `Meta` | `base` | state after the act, digest of the act, framed | last, replaces `seeding` |
+//!
+//! The Raft log of a new history is empty, and its first entry applies to the base state. A store
+//! with the key `seeding` is incomplete. No node opens it, because it would take it for a journal
+//! that has not begun.
+
+use minicbor::bytes::ByteVec;
+use minicbor::{Decode, Encode};
+use redlatch_journal::State;
+use redlatch_journal::authority::Governance;
+use redlatch_types::chain::TrustedRoster;
+use redlatch_types::checkpoint::Origin;
+use redlatch_types::event::Event;
+use redlatch_types::policy::PolicyError;
+use redlatch_types::records::GenesisV1;
+use redlatch_types::{Canonical, Digest, Envelope};
+
+use crate::archive::Archive;
+use crate::engine::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
+use crate::heads::cosign::{HeadKind, UnsignedHead};
+use crate::node::StartError;
+use crate::peer::history::HistoryGuard;
+use crate::planted::Bug;
+
+const SEEDING_KEY: &[u8] = b"seeding";
+const BASE_KEY: &[u8] = b"base";
+/// The name of the base record in errors of the store.
+const WHAT: &str = "base record";
+
+#[derive(Debug, Encode, Decode)]
+#[cbor(map)]
+struct BaseRecord {
+    /// Canonical bytes of the state.
+    #[n(0)]
+    state: ByteVec,
+    /// Digest of the act that began the history.
+    #[n(1)]
+    act: Digest,
+}
+
+/// Where the journal of a store begins.
+#[derive(Debug)]
+pub(crate) struct Beginning {
+    /// Trust in the first roster of this history.
+    pub(crate) trust: TrustedRoster,
+    /// The state before the first entry of the log.
+    pub(crate) state: State,
+    /// Digest of the act that began this history. `None` in the first one.
+    act: Option<Digest>,
+}
+
+impl Beginning {
+    /// The beginning with the genesis.
+    pub(crate) fn of_genesis(trust: TrustedRoster) -> Beginning {
+        Beginning {
+            trust,
+            state: State::new(),
+            act: None,
+        }
+    }
+
+    /// Reads the beginning of a store.
+    ///
+    /// # Errors
+    /// [`StartError::HalfRestored`] if the store is incomplete. Any fault of the store. `Corrupt`
+    /// if the base record does not belong to the stored leaves or to this organism.
+    pub(crate) fn open<E: Engine>(
+        engine: &E,
+        genesis: &GenesisV1,
+    ) -> Result<Beginning, StartError> {
+        let is_incomplete = engine.get(Family::Meta, SEEDING_KEY)?.is_some();
+        if is_incomplete && !Bug::HalfRestoredOpens.planted() {
+            return Err(StartError::HalfRestored);
+        }
+        let Some((state, act)) = stored(engine)? else {
+            return Ok(Beginning::of_genesis(TrustedRoster::of_genesis(genesis)?));
+        };
+        let governance = state.authority.governance.as_ref();
+        let governance = governance.filter(|it| it.organism_id == genesis.organism_id());
+        let governance =
+            governance.ok_or_else(|| corrupt(engine, "it belongs to another organism"))?;
+        Ok(Beginning {
+            trust: trust_in(genesis, governance)?,
+            act: Some(act),
+            state,
+        })
+    }
+
+    /// The history for calls between nodes.
+    pub(crate) fn history(&self) -> HistoryGuard {
+        HistoryGuard::new(self.trust.policy().origin().history, self.act)
+    }
+
+    /// The head over the act that began this history. `None` in the first one.
+    pub(crate) fn head(&self) -> Option<UnsignedHead> {
+        let head = self.act.map(|_| self.state.head())?;
+        Some(UnsignedHead {
+            size: head.size,
+            root: head.root,
+            state_time_ms: head.state_time_ms,
+            has_signing_time: self.state.authority.records_approvals(),
+            // An act of the root is always signed.
+            kind: HeadKind::Stop,
+        })
+    }
+}
+
+/// The state with which the log of a restored store begins, and the digest of the act that began
+/// this history. `None` if the journal began with the genesis.
+///
+/// # Errors
+/// Any fault of the store. `Corrupt` if the record is damaged, or if its state is not the one after
+/// the stored leaves.
+pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, StorageFault> {
+    let Some(stored) = engine.get(Family::Meta, BASE_KEY)? else {
+        return Ok(None);
+    };
+    let bytes = unframed(WHAT, &stored).map_err(|fault| engine.record_fault(fault))?;
+    let record = BaseRecord::from_canonical(bytes);
+    let record = record.map_err(|error| corrupt(engine, &error.to_string()))?;
+    let state = State::from_bytes(&record.state);
+    let state = state.map_err(|error| corrupt(engine, &error.to_string()))?;
+    let size = state.log.frontier.size();
+    let (archive, last) = (Archive::new(engine.clone()), size.saturating_sub(1));
+    if last < archive.moved()? {
+        // The leaf is in the archive folder now. A node must start without its folder.
+        return Ok(Some((state, record.act)));
+    }
+    // The last leaf of the act is a `StateRoot`.
+    let root = archive.leaf(last)?;
+    let root = root.and_then(|leaf| Event::from_canonical(&leaf).ok());
+    match root {
+        Some(Event::StateRoot(root))
+            if root.size.saturating_add(1) == size && root.authority_digest == state.digest() =>
+        {
+            Ok(Some((state, record.act)))
+        }
+        _ => Err(corrupt(engine, "its state is not the one after the leaves")),
+    }
+}
+
+/// Trust in the roster of a state. The genesis says whether the organism is for production.
+///
+/// # Errors
+/// [`PolicyError`] if the roster cannot be turned into a policy.
+pub(crate) fn trust_in(
+    genesis: &GenesisV1,
+    governance: &Governance,
+) -> Result<TrustedRoster, PolicyError> {
+    let first = TrustedRoster::of_genesis(genesis)?;
+    let origin = Origin {
+        history: governance.history,
+        ..*first.policy().origin()
+    };
+    TrustedRoster::of_roster(
+        origin,
+        governance.roster.clone(),
+        governance.root_in_force(),
+    )
+}
+
+/// Marks a store as incomplete.
+pub(crate) fn put_seeding(batch: &mut WriteBatch, act: &Envelope) {
+    batch.put(Family::Meta, SEEDING_KEY, act.digest().0);
+}
+
+/// Completes a store. `state` has the canonical bytes of the state after the act.
+pub(crate) fn put_base(batch: &mut WriteBatch, state: Vec<u8>, act: &Envelope) {
+    let record = BaseRecord {
+        state: state.into(),
+        act: act.digest(),
+    };
+    batch.put(Family::Meta, BASE_KEY, framed(&record.to_canonical()));
+    batch.delete(Family::Meta, SEEDING_KEY);
+}
+
+fn corrupt<E: Engine>(engine: &E, detail: &str) -> StorageFault {
+    engine.record_fault(StorageFault::Corrupt {
+        what: WHAT.into(),
+        detail: detail.into(),
+    })
+}

@@ -1,0 +1,799 @@
+//! The state machine that openraft drives. It applies each entry to the journal's state, and writes
+//! all results of the entry in one engine batch. So a crash cannot leave half an entry. The results
+//! are events, and each event is a leaf of the journal's Merkle tree.
+//!
+//! ```text
+//!   entry, admitted ──▶ State ──▶ one buffered write: leaves, nodes, index, last applied, signed head
+//!                                    └──▶ then: publish position and head, return the outcomes to openraft
+//! ```
+//!
+//! After a restart the state is rebuilt from the stored snapshot and the log up to the last applied
+//! entry. So the applied state never goes back. The rebuilt leaves must equal the stored ones.
+//!
+//! From time to time the journal writes a StateRoot leaf, with the digest of the whole state. Only
+//! such a state can become a snapshot, and only after a majority has signed a tree head with that
+//! leaf. This file judges no command and waits for no peer.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+use openraft::storage::RaftStateMachine;
+use openraft::{
+    AnyError, CommittedLeaderId, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend,
+    RaftSnapshotBuilder, StorageIOError,
+};
+use redlatch_journal::{Applied, EntryId, State};
+use redlatch_types::NodeId;
+use redlatch_types::chain::TrustedRoster;
+use redlatch_types::event::Event;
+use redlatch_types::records::RosterV1;
+use tokio::sync::watch;
+
+use crate::apply::base::Beginning;
+use crate::apply::bumps::{BumpCounts, Bumps};
+use crate::apply::record::{APPLIED_KEY, AppliedRecord, GAP_KEY, Gap};
+use crate::apply::snapshot::{self, BadSnapshot, Proven};
+use crate::archive::{self, Archive};
+use crate::engine::{Durability, Engine, Family, StorageFault, WriteBatch};
+use crate::heads::chain;
+use crate::heads::cosign::{
+    CosignHold, Cosigner, HeadKeys, HeadKind, LAST_SIGNED_KEY, RosterStep, UnsignedHead,
+};
+use crate::log::admission::{Admissions, Admitted};
+use crate::log::applied::AppliedEntry;
+use crate::log::config::{
+    Entry, EntryOutcome, LogId, Membership, Snapshot, SnapshotMeta, StorageError, StoredMembership,
+    TypeConfig,
+};
+use crate::log::log_store::LogStore;
+use crate::members::membership::Seats;
+use crate::members::rejoined::RejoinRecord;
+use crate::planted::Bug;
+
+mod links;
+mod rebuilt;
+
+pub(crate) use links::WitnessProgress;
+use rebuilt::RebuiltState;
+
+/// The position up to which this node has applied and written the journal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AppliedPosition {
+    /// The last entry, blank and membership entries included. The leader is known only for batches.
+    pub entry: Option<EntryId>,
+    /// Number of leaves in the journal.
+    pub size: u64,
+    /// State time in milliseconds. 0 before genesis.
+    pub state_time_ms: u64,
+}
+
+impl AppliedPosition {
+    /// The entry's log id, which openraft orders by term and then by index.
+    pub(crate) fn log_id(&self) -> Option<LogId> {
+        self.entry
+            .map(|entry| LogId::new(CommittedLeaderId::new(entry.term, 0), entry.index))
+    }
+}
+
+/// A state that becomes a snapshot once a majority has signed the tree head at its `size`.
+#[derive(Debug)]
+struct PendingSnapshot {
+    size: u64,
+    meta: SnapshotMeta,
+    state: Vec<u8>,
+    /// The StateRoot leaf, which is the last leaf of the tree.
+    leaf: Vec<u8>,
+}
+
+#[derive(Debug)]
+struct Bookkeeping {
+    membership: StoredMembership,
+    pending_snapshot: Option<PendingSnapshot>,
+    /// The missing leaves, as recorded on disk. Changes only together with the call that writes it.
+    gap: Option<Gap>,
+    /// The last entry of the last received snapshot that this process has written.
+    received: Option<LogId>,
+}
+
+/// The state machine. Clones share one state.
+#[derive(Debug)]
+pub struct StateMachine<E> {
+    inner: Arc<Inner<E>>,
+}
+
+#[derive(Debug)]
+struct Inner<E> {
+    own_id: NodeId,
+    engine: E,
+    log_store: LogStore<E>,
+    admissions: Arc<Admissions>,
+    state: RwLock<State>,
+    bookkeeping: Mutex<Bookkeeping>,
+    applied_position: watch::Sender<AppliedPosition>,
+    /// Trust in the first roster of this history: that of the genesis file, or of the act that began
+    /// the history. It is used until the genesis is applied.
+    first: TrustedRoster,
+    /// The roster in force: the applied one, or that of the genesis file before genesis is applied.
+    roster: watch::Sender<Arc<RosterV1>>,
+    cosigner: Arc<Cosigner<E>>,
+    rejoined: Arc<RejoinRecord<E>>,
+    /// How many received snapshots this process has installed.
+    installed_snapshots: watch::Sender<u64>,
+    /// Number of leaves under the stored snapshot. 0 without one.
+    snapshot_size: watch::Sender<u64>,
+    bumps: Bumps,
+}
+
+impl<E> Clone for StateMachine<E> {
+    fn clone(&self) -> Self {
+        Self {
+            inner: Arc::clone(&self.inner),
+        }
+    }
+}
+
+impl<E: Engine> StateMachine<E> {
+    /// Rebuilds the state from the stored snapshot and the log up to the last applied entry.
+    ///
+    /// # Errors
+    /// Any fault of the store. `Corrupt` if snapshot, log and leaves contradict each other.
+    pub(crate) async fn open(
+        log_store: &LogStore<E>,
+        (own_id, mut beginning): (NodeId, Beginning),
+        cosigner: Arc<Cosigner<E>>,
+        rejoined: Arc<RejoinRecord<E>>,
+    ) -> Result<Self, StorageFault> {
+        let engine = log_store.engine().clone();
+        let mut rebuilt = RebuiltState::start(&engine, &cosigner, &mut beginning)?;
+        let first = beginning.trust;
+        log_store.cover(rebuilt.last);
+        let snapshot_size = rebuilt
+            .last
+            .map_or(0, |_| rebuilt.state.log.frontier.size());
+        if !Bug::StartFromSnapshot.planted() {
+            rebuilt.catch_up(&engine, log_store).await?;
+        }
+        if Bug::OutcomesForgotten.planted() {
+            rebuilt.state.authority.idempotency.clear();
+        }
+        let RebuiltState {
+            state,
+            last,
+            membership,
+            head,
+            pending_snapshot,
+        } = rebuilt;
+        let applied_position = position_at(&state, last);
+        let gap = Gap::stored(&engine)?;
+        let roster = applied_roster(&state).unwrap_or_else(|| first.roster().clone());
+        set_signers(&engine, &cosigner, &roster, None)?;
+        for step in chain::pending(&engine, cosigner.origin())? {
+            cosigner.expect_step(step);
+        }
+        if let Some(pending_snapshot) = &pending_snapshot {
+            cosigner.keep_collecting(pending_snapshot.size);
+        }
+        let machine = Self {
+            inner: Arc::new(Inner {
+                own_id,
+                engine,
+                log_store: log_store.clone(),
+                admissions: log_store.admissions(),
+                state: RwLock::new(state),
+                bookkeeping: Mutex::new(Bookkeeping {
+                    membership,
+                    pending_snapshot,
+                    gap,
+                    received: None,
+                }),
+                applied_position: watch::Sender::new(applied_position),
+                first,
+                roster: watch::Sender::new(Arc::new(roster)),
+                cosigner,
+                rejoined,
+                installed_snapshots: watch::Sender::new(0),
+                snapshot_size: watch::Sender::new(snapshot_size),
+                bumps: Bumps::default(),
+            }),
+        };
+        if head.is_some() && applied_position.entry.is_none() {
+            // Readers outside the cluster wait for the act that began this history.
+            machine
+                .inner
+                .cosigner
+                .needs_witnesses(applied_position.size);
+        }
+        let head = head.filter(|_| machine.counts());
+        machine.sign_again(applied_position.size, head).await?;
+        Ok(machine)
+    }
+
+    /// Signs the last head again, for peers that have not received it.
+    async fn sign_again(&self, size: u64, head: Option<UnsignedHead>) -> Result<(), StorageFault> {
+        let signed = head.and_then(|head| self.inner.cosigner.try_sign(head, true));
+        if let Some((_, record)) = &signed {
+            let mut batch = WriteBatch::new();
+            batch.put(Family::Meta, LAST_SIGNED_KEY, record.clone());
+            self.inner.engine.write(batch, Durability::Buffered).await?;
+        }
+        self.inner
+            .cosigner
+            .announce(size, signed.map(|(head, _)| head));
+        Ok(())
+    }
+
+    /// The position up to which the journal is applied and written.
+    pub fn applied_position(&self) -> AppliedPosition {
+        *self.inner.applied_position.borrow()
+    }
+
+    /// How often entries that this process applied have raised the autonomy epoch.
+    pub(crate) fn epoch_bumps(&self) -> BumpCounts {
+        self.inner.bumps.counts()
+    }
+
+    /// Follows [`StateMachine::applied_position`].
+    pub fn watch_applied_position(&self) -> watch::Receiver<AppliedPosition> {
+        self.inner.applied_position.subscribe()
+    }
+
+    /// Changes whenever a received snapshot is installed.
+    pub(crate) fn watch_installed_snapshots(&self) -> watch::Receiver<u64> {
+        self.inner.installed_snapshots.subscribe()
+    }
+
+    /// Follows the number of leaves under the stored snapshot.
+    pub(crate) fn watch_snapshot_size(&self) -> watch::Receiver<u64> {
+        self.inner.snapshot_size.subscribe()
+    }
+
+    /// Reads the state under a short lock.
+    pub fn read<R>(&self, query: impl FnOnce(&State) -> R) -> R {
+        // `apply` never fails, so a panic elsewhere cannot leave the state half changed.
+        query(
+            &self
+                .inner
+                .state
+                .read()
+                .unwrap_or_else(PoisonError::into_inner),
+        )
+    }
+
+    /// The roster in force: the applied one, or that of the genesis file before genesis is applied.
+    pub fn roster(&self) -> Arc<RosterV1> {
+        Arc::clone(&self.inner.roster.borrow())
+    }
+
+    /// Follows the roster in force.
+    pub(crate) fn watch_roster(&self) -> watch::Receiver<Arc<RosterV1>> {
+        self.inner.roster.subscribe()
+    }
+
+    /// Whether the votes and signatures of this node count towards a majority. It must be a voter
+    /// of the roster in force, and that roster must refer to this node's current disk.
+    pub fn counts(&self) -> bool {
+        self.roster_covers_disk() && is_voter(&self.roster(), self.inner.own_id)
+    }
+
+    /// Whether the roster in force refers to this node's current disk. It does not if the node has
+    /// rejoined with a new disk since.
+    pub(crate) fn roster_covers_disk(&self) -> bool {
+        let applied = self.applied_position().entry.map(|entry| entry.index);
+        self.inner.rejoined.roster_covers_disk(applied)
+    }
+
+    /// Verifies a received snapshot, starting from the roster in force.
+    ///
+    /// # Errors
+    /// [`BadSnapshot`] with the first check that fails.
+    pub(crate) fn verify_snapshot(
+        &self,
+        meta: &SnapshotMeta,
+        bytes: &[u8],
+    ) -> Result<Proven, BadSnapshot> {
+        let trust = self.trust().ok_or(BadSnapshot::OtherJournal)?;
+        snapshot::verify(meta, bytes, &trust)
+    }
+
+    /// Trust in the roster in force. `None` if the roster gives no valid trust policy.
+    pub(crate) fn trust(&self) -> Option<TrustedRoster> {
+        let applied = self.read(|state| {
+            let governance = state.authority.governance.as_ref()?;
+            Some((governance.roster.clone(), governance.root_in_force()))
+        });
+        match applied {
+            None => Some(self.inner.first.clone()),
+            Some((roster, root)) => {
+                TrustedRoster::of_roster(self.inner.cosigner.origin(), roster, root).ok()
+            }
+        }
+    }
+
+    /// Stores the pending snapshot if a majority has signed its head. Returns whether it did.
+    ///
+    /// # Errors
+    /// Any fault of the store.
+    pub(crate) async fn store_pending_snapshot(&self) -> Result<bool, StorageFault> {
+        if self.inner.cosigner.waits_for_steps() {
+            // A new node could not verify a snapshot with an incomplete chain of rosters.
+            return Ok(false);
+        }
+        let pending_size = self
+            .bookkeeping()
+            .pending_snapshot
+            .as_ref()
+            .map(|pending_snapshot| pending_snapshot.size);
+        let Some(head) = pending_size.and_then(|size| self.inner.cosigner.cosigned_at(size)) else {
+            return Ok(false);
+        };
+        let pending_snapshot = self
+            .bookkeeping()
+            .pending_snapshot
+            .take_if(|pending_snapshot| pending_snapshot.size == head.size);
+        let Some(PendingSnapshot {
+            size,
+            meta,
+            state,
+            leaf,
+        }) = pending_snapshot
+        else {
+            return Ok(false);
+        };
+        let archive = Archive::new(self.inner.engine.clone());
+        let Some(hashes) = archive.inclusion(size, size - 1)? else {
+            return Ok(false);
+        };
+        let links = chain::links(&self.inner.engine)?;
+        let bytes = snapshot::encode(state, leaf, hashes, &links, &head);
+        let mut batch = WriteBatch::new();
+        snapshot::put(&mut batch, &meta, &bytes);
+        let written = {
+            let bookkeeping = self.bookkeeping();
+            if meta.last_log_id <= bookkeeping.received {
+                // A newer snapshot has arrived meanwhile. The log below it may be purged already.
+                return Ok(false);
+            }
+            self.inner.engine.write(batch, Durability::Synced)
+        };
+        written.await?;
+        self.inner.log_store.cover(meta.last_log_id);
+        self.inner.snapshot_size.send_replace(size);
+        Ok(true)
+    }
+
+    /// Sets why the cosigner withholds heads. When the hold ends, it signs the latest withheld
+    /// head.
+    ///
+    /// # Errors
+    /// Any fault of the store.
+    pub(crate) async fn hold(&self, hold: CosignHold) -> Result<(), StorageFault> {
+        let Some((head, record)) = self.inner.cosigner.hold(hold) else {
+            return Ok(());
+        };
+        let mut batch = WriteBatch::new();
+        batch.put(Family::Meta, LAST_SIGNED_KEY, record);
+        self.inner.engine.write(batch, Durability::Buffered).await?;
+        self.inner
+            .cosigner
+            .announce(self.applied_position().size, Some(head));
+        Ok(())
+    }
+
+    /// The index of the last applied entry, and the membership there.
+    pub(crate) fn membership(&self) -> (Option<u64>, Membership) {
+        let applied = self.applied_position().entry.map(|entry| entry.index);
+        (applied, self.bookkeeping().membership.membership().clone())
+    }
+
+    /// Leaves below an installed snapshot that this node still lacks.
+    pub(crate) fn gap(&self) -> Option<Gap> {
+        self.bookkeeping().gap
+    }
+
+    /// Removes the record of `gap`, because its leaves are written and proven. Does nothing if a
+    /// newer snapshot has changed the gap.
+    ///
+    /// # Errors
+    /// Any fault of the store.
+    pub(crate) async fn close_gap(&self, gap: Gap) -> Result<(), StorageFault> {
+        let written = {
+            let mut bookkeeping = self.bookkeeping();
+            if bookkeeping.gap != Some(gap) {
+                return Ok(());
+            }
+            bookkeeping.gap = None;
+            let mut batch = WriteBatch::new();
+            batch.delete(Family::Meta, GAP_KEY);
+            self.inner.engine.write(batch, Durability::Synced)
+        };
+        written.await
+    }
+
+    async fn apply_entry(&self, entry: Entry) -> Result<EntryOutcome, StorageFault> {
+        let log_id = entry.log_id;
+        match entry.payload {
+            EntryPayload::Blank => self.apply_without_commands(log_id, None).await,
+            EntryPayload::Membership(membership) => {
+                let stored = StoredMembership::new(Some(log_id), membership);
+                self.apply_without_commands(log_id, Some(stored)).await
+            }
+            EntryPayload::Normal(batch) => {
+                let admitted = self.inner.admissions.take(log_id, &batch).await;
+                match admitted {
+                    None => {
+                        self.apply_without_commands(log_id, None).await?;
+                        Ok(EntryOutcome::Void)
+                    }
+                    Some(Admitted { entry, commands }) => {
+                        let before = self.roster();
+                        let applied = self.state().apply_admitted(entry, &commands);
+                        self.store_results(entry, log_id, applied, &before).await
+                    }
+                }
+            }
+        }
+    }
+
+    /// Records an entry without commands.
+    async fn apply_without_commands(
+        &self,
+        log_id: LogId,
+        membership: Option<StoredMembership>,
+    ) -> Result<EntryOutcome, StorageFault> {
+        if let Some(membership) = membership {
+            self.bookkeeping().membership = membership;
+        }
+        let mut batch = WriteBatch::new();
+        self.put_applied(&mut batch, log_id);
+        self.inner.engine.write(batch, Durability::Buffered).await?;
+        self.publish_position(self.read(|state| position_at(state, Some(log_id))));
+        Ok(EntryOutcome::Empty)
+    }
+
+    /// Publishes a new position, after its data is written.
+    fn publish_position(&self, applied_position: AppliedPosition) {
+        #[cfg(madsim)]
+        if let Some(entry) = applied_position.entry {
+            self.read(|state| self.inner.engine.show_state(entry.index, state));
+        }
+        self.inner.applied_position.send_replace(applied_position);
+    }
+
+    /// The roster in force, if it is newer than `before`.
+    fn newer_roster(&self, before: &RosterV1) -> Option<RosterV1> {
+        self.read(|state| {
+            let governance = state.authority.governance.as_ref()?;
+            let roster = &governance.roster;
+            (roster.roster_epoch != before.roster_epoch).then(|| roster.clone())
+        })
+    }
+
+    /// Writes the results of a batch, then publishes them.
+    async fn store_results(
+        &self,
+        entry: EntryId,
+        log_id: LogId,
+        applied: Applied,
+        before: &RosterV1,
+    ) -> Result<EntryOutcome, StorageFault> {
+        let newer_roster = self.newer_roster(before);
+        let after = newer_roster.as_ref().unwrap_or(before);
+        // A removed node signs the head of its own removal, and no later one.
+        let is_signer = is_voter(before, self.inner.own_id) || is_voter(after, self.inner.own_id);
+        let has_vote = is_signer && self.inner.rejoined.roster_covers_disk(Some(log_id.index));
+        let cosigner = &self.inner.cosigner;
+        let head = self.read(|state| head_of(&applied, state));
+        let signed = head.and_then(|head| cosigner.try_sign(head, has_vote));
+        let pending_snapshot = self.pending_snapshot(log_id, &applied, after);
+        let steps = chain::steps(&applied, before, cosigner.origin())
+            .map_err(|error| corrupt(&self.inner.engine, "roster", &error.to_string()))?;
+        let needs_witnesses = applied.events().any(Event::needs_witnesses);
+        self.inner.bumps.take(applied.events());
+        let Applied {
+            outcomes,
+            first_leaf,
+            leaves,
+            nodes,
+            index,
+            ..
+        } = applied;
+        let size = first_leaf + leaves.len() as u64;
+        let mut batch = WriteBatch::new();
+        let index = index
+            .into_iter()
+            .map(|(key, position)| (key.to_bytes(), position));
+        archive::put(&mut batch, first_leaf, leaves, &nodes, index);
+        self.put_applied(&mut batch, log_id);
+        if let Some((_, record)) = &signed {
+            batch.put(Family::Meta, LAST_SIGNED_KEY, record.clone());
+        }
+        for (step, roster) in &steps {
+            chain::put_pending(&mut batch, step, roster);
+        }
+        self.inner.engine.write(batch, Durability::Buffered).await?;
+
+        if let Some(roster) = newer_roster {
+            set_signers(&self.inner.engine, cosigner, &roster, steps)?;
+            self.inner.roster.send_replace(Arc::new(roster));
+        }
+        if let Some(pending_snapshot) = pending_snapshot {
+            self.inner.cosigner.keep_collecting(pending_snapshot.size);
+            self.bookkeeping().pending_snapshot = Some(pending_snapshot);
+        }
+        let applied_position = self.read(|state| AppliedPosition {
+            entry: Some(entry),
+            ..position_at(state, Some(log_id))
+        });
+        self.publish_position(applied_position);
+        let cosigner = &self.inner.cosigner;
+        cosigner.announce(size, signed.map(|(head, _)| head));
+        if needs_witnesses {
+            cosigner.expect_witnesses(size, entry.leader);
+        }
+        let applied = AppliedEntry::new(entry, outcomes, first_leaf..size);
+        Ok(EntryOutcome::Applied(Arc::new(applied)))
+    }
+
+    /// The state after this entry, if it can become a snapshot. While the membership differs from
+    /// the roster, no node would accept the snapshot.
+    fn pending_snapshot(
+        &self,
+        log_id: LogId,
+        applied: &Applied,
+        roster: &RosterV1,
+    ) -> Option<PendingSnapshot> {
+        let leaf = applied
+            .leaves
+            .last()
+            .filter(|_| applied.state_root.is_some())?
+            .clone();
+        let membership = self.bookkeeping().membership.clone();
+        if !Seats::of(roster).equals(membership.membership()) {
+            return None;
+        }
+        let meta = SnapshotMeta {
+            last_log_id: Some(log_id),
+            last_membership: membership,
+            snapshot_id: snapshot::id_of(Some(&log_id)),
+        };
+        let (size, state) = self.read(|state| {
+            let bytes = state.to_bytes_with(&applied.authority);
+            (state.log.frontier.size(), bytes)
+        });
+        Some(PendingSnapshot {
+            size,
+            meta,
+            state,
+            leaf,
+        })
+    }
+
+    fn put_applied(&self, batch: &mut WriteBatch, log_id: LogId) {
+        let membership = self.bookkeeping().membership.clone();
+        batch.put(
+            Family::Meta,
+            APPLIED_KEY,
+            AppliedRecord { log_id, membership }.to_bytes(),
+        );
+    }
+
+    async fn install(&self, meta: &SnapshotMeta, bytes: Vec<u8>) -> Result<(), InstallError> {
+        if meta.last_log_id <= self.applied_position().log_id() {
+            // Ignore a delayed, older snapshot, because the applied state never goes back.
+            return Ok(());
+        }
+        let Proven { state, head, links } = self.verify_snapshot(meta, &bytes)?;
+        let before = self.applied_position().size;
+        let mut batch = WriteBatch::new();
+        snapshot::put(&mut batch, meta, &bytes);
+        for (epoch, link) in &links {
+            chain::put_link(&mut batch, *epoch, link);
+        }
+        if let Some(log_id) = meta.last_log_id {
+            let membership = meta.last_membership.clone();
+            batch.put(
+                Family::Meta,
+                APPLIED_KEY,
+                AppliedRecord { log_id, membership }.to_bytes(),
+            );
+        }
+        let written = {
+            let mut bookkeeping = self.bookkeeping();
+            let from = bookkeeping.gap.map_or(before, |gap| gap.from.min(before));
+            let gap = Gap {
+                from,
+                to: head.size,
+            };
+            batch.put(Family::Meta, GAP_KEY, gap.to_bytes());
+            bookkeeping.gap = Some(gap);
+            bookkeeping.membership = meta.last_membership.clone();
+            bookkeeping.pending_snapshot = None;
+            bookkeeping.received = meta.last_log_id;
+            // The call fixes the order of writes, so no other change of the gap or the snapshot can
+            // come between.
+            self.inner.engine.write(batch, Durability::Synced)
+        };
+        written.await?;
+        self.inner.log_store.cover(meta.last_log_id);
+
+        let applied_position = position_at(&state, meta.last_log_id);
+        let roster = applied_roster(&state);
+        *self.state() = state;
+        if let Some(roster) = roster {
+            // The snapshot's links begin after the last applied roster. Earlier steps stay pending.
+            set_signers(&self.inner.engine, &self.inner.cosigner, &roster, None)?;
+            self.inner.roster.send_replace(Arc::new(roster));
+        }
+        self.publish_position(applied_position);
+        self.inner.cosigner.start_from(head);
+        self.inner.cosigner.announce(applied_position.size, None);
+        self.inner.snapshot_size.send_replace(applied_position.size);
+        self.inner
+            .installed_snapshots
+            .send_modify(|count| *count += 1);
+        Ok(())
+    }
+
+    fn state(&self) -> std::sync::RwLockWriteGuard<'_, State> {
+        self.inner
+            .state
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn bookkeeping(&self) -> MutexGuard<'_, Bookkeeping> {
+        self.inner
+            .bookkeeping
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn applied_roster(state: &State) -> Option<RosterV1> {
+    let governance = state.authority.governance.as_ref();
+    governance.map(|governance| governance.roster.clone())
+}
+
+fn is_voter(roster: &RosterV1, own_id: NodeId) -> bool {
+    roster.voters().any(|node| node.node_id == own_id)
+}
+
+/// Makes the cosigner count majorities of another roster. The journal accepts no roster with an
+/// invalid key, so an error here means that the store is damaged.
+fn set_signers<E: Engine>(
+    engine: &E,
+    cosigner: &Cosigner<E>,
+    roster: &RosterV1,
+    steps: impl IntoIterator<Item = (RosterStep, RosterV1)>,
+) -> Result<(), StorageFault> {
+    let keys = HeadKeys::new(cosigner.origin(), roster)
+        .map_err(|error| corrupt(engine, "roster", &error.to_string()))?;
+    cosigner.follow(keys);
+    for (step, _) in steps {
+        cosigner.expect_step(step);
+    }
+    Ok(())
+}
+
+fn position_at(state: &State, last: Option<LogId>) -> AppliedPosition {
+    AppliedPosition {
+        entry: last.map(|id| EntryId {
+            term: id.leader_id.term,
+            leader: if state.log.last.index == id.index {
+                state.log.last.leader
+            } else {
+                0
+            },
+            index: id.index,
+        }),
+        size: state.log.frontier.size(),
+        state_time_ms: state.authority.clock.state_time,
+    }
+}
+
+fn head_of(applied: &Applied, state: &State) -> Option<UnsignedHead> {
+    let head = applied.head?;
+    Some(UnsignedHead {
+        size: head.size,
+        root: head.root,
+        state_time_ms: head.state_time_ms,
+        has_signing_time: state.authority.records_approvals(),
+        kind: HeadKind::of(applied.events()),
+    })
+}
+
+/// Why a snapshot was not installed.
+#[derive(Debug, thiserror::Error)]
+enum InstallError {
+    #[error(transparent)]
+    Bad(#[from] BadSnapshot),
+    #[error(transparent)]
+    Storage(#[from] StorageFault),
+}
+
+fn corrupt<E: Engine>(engine: &E, what: &str, detail: &str) -> StorageFault {
+    engine.record_fault(StorageFault::Corrupt {
+        what: what.into(),
+        detail: detail.into(),
+    })
+}
+
+fn storage_error(verb: ErrorVerb, error: &(impl std::error::Error + 'static)) -> StorageError {
+    StorageIOError::new(ErrorSubject::StateMachine, verb, AnyError::new(error)).into()
+}
+
+impl<E: Engine> RaftStateMachine<TypeConfig> for StateMachine<E> {
+    type SnapshotBuilder = Self;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+        Ok((
+            self.applied_position().log_id(),
+            self.bookkeeping().membership.clone(),
+        ))
+    }
+
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<EntryOutcome>, StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let failed = |fault| storage_error(ErrorVerb::Write, &fault);
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        if let Some(last) = entries.last() {
+            // The results must not survive a crash that loses the entry.
+            let synced = self.inner.log_store.synced(last.log_id.index);
+            synced.await.map_err(failed)?;
+        }
+        let mut outcomes = Vec::with_capacity(entries.len());
+        for entry in entries {
+            outcomes.push(self.apply_entry(entry).await.map_err(failed)?);
+        }
+        Ok(outcomes)
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Vec<u8>>, StorageError> {
+        Ok(Box::default())
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: Box<Vec<u8>>,
+    ) -> Result<(), StorageError> {
+        let installed = self.install(meta, *snapshot).await;
+        installed.map_err(|error| {
+            // The purge of the log waits for this snapshot. It ends with the store.
+            let fault = match error {
+                InstallError::Storage(fault) => fault,
+                InstallError::Bad(bad) => {
+                    corrupt(&self.inner.engine, "received snapshot", &bad.to_string())
+                }
+            };
+            storage_error(ErrorVerb::Write, &fault)
+        })
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
+        let loaded = snapshot::load(&self.inner.engine);
+        let loaded = loaded.map_err(|fault| storage_error(ErrorVerb::Read, &fault))?;
+        Ok(loaded.map(|(meta, bytes)| Snapshot {
+            meta,
+            snapshot: Box::new(bytes),
+        }))
+    }
+}
+
+/// openraft asks for a snapshot only after [`StateMachine::store_pending_snapshot`] has stored one.
+impl<E: Engine> RaftSnapshotBuilder<TypeConfig> for StateMachine<E> {
+    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
+        self.get_current_snapshot().await?.ok_or_else(|| {
+            storage_error(
+                ErrorVerb::Read,
+                &std::io::Error::other("no snapshot is stored yet"),
+            )
+        })
+    }
+}

@@ -1,0 +1,171 @@
+//! Rebuilds the state after a restart: loads the stored snapshot and applies the log again, up to
+//! the last applied entry. The resulting leaves must equal the stored ones.
+
+use openraft::{EntryPayload, RaftLogReader};
+use redlatch_journal::{Applied, State};
+
+use super::{PendingSnapshot, applied_roster, corrupt, head_of};
+use crate::apply::base::Beginning;
+use crate::apply::record::AppliedRecord;
+use crate::apply::snapshot;
+use crate::archive::Archive;
+use crate::engine::{Engine, StorageFault};
+use crate::heads::cosign::{Cosigner, HeadKind, UnsignedHead};
+use crate::log::admission::{Admitted, admitted};
+use crate::log::config::{Entry, LogId, SnapshotMeta, StoredMembership};
+use crate::log::log_store::LogStore;
+use crate::members::membership::Seats;
+
+/// Entries that one read of the log returns.
+const ENTRIES_PER_READ: u64 = 64;
+
+/// The state during the rebuild.
+pub(super) struct RebuiltState {
+    pub(super) state: State,
+    /// The last entry that is applied again.
+    pub(super) last: Option<LogId>,
+    pub(super) membership: StoredMembership,
+    pub(super) head: Option<UnsignedHead>,
+    pub(super) pending_snapshot: Option<PendingSnapshot>,
+}
+
+impl RebuiltState {
+    /// Loads the stored snapshot. Without one, the log begins with the first state of this history.
+    pub(super) fn start<E: Engine>(
+        engine: &E,
+        cosigner: &Cosigner<E>,
+        beginning: &mut Beginning,
+    ) -> Result<Self, StorageFault> {
+        let Some((meta, bytes)) = snapshot::load(engine)? else {
+            return Ok(Self {
+                head: beginning.head(),
+                state: std::mem::take(&mut beginning.state),
+                last: None,
+                membership: StoredMembership::default(),
+                pending_snapshot: None,
+            });
+        };
+        let proven = snapshot::verify(&meta, &bytes, &beginning.trust)
+            .map_err(|error| corrupt(engine, "snapshot", &error.to_string()))?;
+        cosigner.start_from(proven.head.clone());
+        let head = UnsignedHead {
+            size: proven.head.size,
+            root: proven.head.root,
+            state_time_ms: proven.state.authority.clock.state_time,
+            has_signing_time: proven.state.authority.records_approvals(),
+            kind: HeadKind::Neutral,
+        };
+        Ok(Self {
+            state: proven.state,
+            last: meta.last_log_id,
+            membership: meta.last_membership,
+            head: Some(head),
+            pending_snapshot: None,
+        })
+    }
+
+    /// Applies the log again, up to the last applied entry. Writes nothing, because the results are
+    /// already stored.
+    pub(super) async fn catch_up<E: Engine>(
+        &mut self,
+        engine: &E,
+        log_store: &LogStore<E>,
+    ) -> Result<(), StorageFault> {
+        let Some(applied) = AppliedRecord::stored(engine)? else {
+            return Ok(());
+        };
+        let archive = Archive::new(engine.clone());
+        let mut reader = log_store.clone();
+        let end = applied.log_id.index.saturating_add(1);
+        let mut next = self.last.map_or(0, |last| last.index + 1);
+        while next < end {
+            let range = next..end.min(next.saturating_add(ENTRIES_PER_READ));
+            let entries = reader
+                .try_get_log_entries(range)
+                .await
+                .map_err(|error| corrupt(engine, "log", &error.to_string()))?;
+            if entries.is_empty() {
+                return Err(corrupt(engine, "log", "an applied entry is missing"));
+            }
+            for entry in entries {
+                if entry.log_id.index != next {
+                    return Err(corrupt(engine, "log", "an applied entry is missing"));
+                }
+                self.replay_entry(&entry, &archive, engine)?;
+                #[cfg(madsim)]
+                engine.show_state(next, &self.state);
+                next += 1;
+            }
+        }
+        if self.last != Some(applied.log_id) {
+            return Err(corrupt(
+                engine,
+                "last applied",
+                "the log has another entry at this index",
+            ));
+        }
+        self.membership = applied.membership;
+        Ok(())
+    }
+
+    fn replay_entry<E: Engine>(
+        &mut self,
+        entry: &Entry,
+        archive: &Archive<E>,
+        engine: &E,
+    ) -> Result<(), StorageFault> {
+        let log_id = entry.log_id;
+        self.last = Some(log_id);
+        match &entry.payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Membership(membership) => {
+                self.membership = StoredMembership::new(Some(log_id), membership.clone());
+            }
+            EntryPayload::Normal(batch) => {
+                let Some(admitted) = admitted(batch, &log_id) else {
+                    return Ok(());
+                };
+                let Admitted { entry, commands } = admitted;
+                let applied = self.state.apply_admitted(entry, &commands);
+                for (position, leaf) in (applied.first_leaf..).zip(&applied.leaves) {
+                    if archive.leaf(position)?.as_ref() != Some(leaf) {
+                        return Err(corrupt(
+                            engine,
+                            "journal",
+                            "a stored leaf differs from the applied event",
+                        ));
+                    }
+                }
+                self.head = head_of(&applied, &self.state).or(self.head);
+                self.pending_snapshot = self
+                    .pending_snapshot_of(log_id, &applied)
+                    .or(self.pending_snapshot.take());
+            }
+        }
+        Ok(())
+    }
+
+    fn pending_snapshot_of(&self, log_id: LogId, applied: &Applied) -> Option<PendingSnapshot> {
+        let leaf = applied
+            .leaves
+            .last()
+            .filter(|_| applied.state_root.is_some())?
+            .clone();
+        let roster = applied_roster(&self.state)?;
+        if !Seats::of(&roster).equals(self.membership.membership()) {
+            return None;
+        }
+        let meta = SnapshotMeta {
+            last_log_id: Some(log_id),
+            last_membership: self.membership.clone(),
+            snapshot_id: snapshot::id_of(Some(&log_id)),
+        };
+        let size = self.state.log.frontier.size();
+        Some(PendingSnapshot {
+            size,
+            meta,
+            state: self.state.to_bytes_with(&applied.authority),
+            leaf,
+        })
+    }
+}

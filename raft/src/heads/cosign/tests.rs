@@ -1,0 +1,453 @@
+//! Tests of the cosigner: order, holds, restarts.
+
+use futures::executor::block_on;
+use redlatch_journal::tree::Frontier;
+use redlatch_types::chain::TrustedRoster;
+use redlatch_types::checkpoint::Stage;
+use redlatch_types::event::Event;
+use redlatch_types::in_force::RootInForce;
+use redlatch_types::records::{AutonomyEpochV1, Mode, PinnedParty, RosterNode, RosterV1, Seat};
+use redlatch_types::{
+    AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch,
+    Scope, merkle,
+};
+
+use super::*;
+use crate::apply::base::Beginning;
+use crate::apply::machine::StateMachine;
+use crate::archive;
+use crate::engine::{Durability, SimDisk, SimEngine, WriteBatch};
+use crate::heads::chain;
+use crate::log::log_store::LogStore;
+use crate::members::rejoined::RejoinRecord;
+
+fn origin() -> Origin {
+    Origin {
+        stage: Stage::Development,
+        organism: OrganismId(Digest::of(b"o")),
+        history: 0,
+    }
+}
+
+fn key(node: u64, purpose: u8) -> SigningKey {
+    SigningKey::from_seed([u8::try_from(node).expect("small") * 10 + purpose; 32])
+}
+
+fn roster(voters: u64) -> RosterV1 {
+    let node = |id: u64| RosterNode {
+        node_id: NodeId(id),
+        name: Name::new(&format!("n{id}")).expect("a name"),
+        seat: Seat::Voter,
+        log_key: key(id, 1).public_key(),
+        cosigner_key: key(id, 2).public_key(),
+        record_key: key(id, 3).public_key(),
+    };
+    let party = PinnedParty {
+        name: Name::new("party").expect("a name"),
+        key: key(9, 1).public_key(),
+        builds_digest: Digest::of(b"b"),
+        policy_digest: Digest::of(b"p"),
+        added_builds: Vec::new(),
+        added_policies: Vec::new(),
+    };
+    RosterV1 {
+        roster_epoch: RosterEpoch(1),
+        nodes: (1..=voters).map(node).collect(),
+        verifiers: vec![],
+        sentinel: party.clone(),
+        actuator: party,
+    }
+}
+
+fn head_keys(voters: u64) -> HeadKeys {
+    HeadKeys::new(origin(), &roster(voters)).expect("keys")
+}
+
+fn cosigner(node: u64, engine: SimEngine) -> Cosigner<SimEngine> {
+    let keys = NodeSigningKeys {
+        log: Arc::new(key(node, 1)),
+        cosigner: Arc::new(key(node, 2)),
+        record: Arc::new(key(node, 3)),
+    };
+    let verifiers = head_keys(3);
+    let name = origin().cosigner_name(&format!("n{node}")).expect("a name");
+    Cosigner::open(node, keys, verifiers, name, Archive::new(engine)).expect("opens")
+}
+
+/// A journal of `count` leaves on a new disk, and the unsigned head after each leaf. Another `salt`
+/// gives another history.
+fn journal(count: u8, salt: u8) -> (SimDisk, SimEngine, Vec<UnsignedHead>) {
+    journal_of((0..count).map(|leaf| vec![leaf, salt]))
+}
+
+/// A journal of these leaves.
+fn journal_of(
+    leaves: impl IntoIterator<Item = Vec<u8>>,
+) -> (SimDisk, SimEngine, Vec<UnsignedHead>) {
+    let disk = SimDisk::new();
+    let engine = disk.open().expect("opens");
+    let mut frontier = Frontier::new();
+    let mut tree_heads = Vec::new();
+    for bytes in leaves {
+        let (first, mut nodes) = (frontier.size(), Vec::new());
+        frontier.append(merkle::leaf_hash(&bytes), &mut nodes);
+        let mut batch = WriteBatch::new();
+        archive::put(&mut batch, first, [bytes], &nodes, []);
+        block_on(engine.write(batch, Durability::Synced)).expect("written");
+        tree_heads.push(UnsignedHead {
+            size: frontier.size(),
+            root: frontier.root(),
+            state_time_ms: 5_000,
+            has_signing_time: false,
+            kind: HeadKind::Neutral,
+        });
+    }
+    (disk, engine, tree_heads)
+}
+
+fn persist(engine: &SimEngine, record: Vec<u8>) {
+    let mut batch = WriteBatch::new();
+    batch.put(Family::Meta, LAST_SIGNED_KEY, record);
+    block_on(engine.write(batch, Durability::Synced)).expect("written");
+}
+
+#[test]
+fn a_cosignature_has_the_time_of_signing_from_its_feature_level_on() {
+    let (_disk, engine, tree_heads) = journal(1, 0);
+    let cosigner = cosigner(1, engine);
+    let time_of = |has_signing_time, state_time_ms| {
+        let head = UnsignedHead {
+            has_signing_time,
+            state_time_ms,
+            ..tree_heads[0]
+        };
+        let (signed, _) = cosigner.try_sign(head, true).expect("signed");
+        assert_eq!(head_keys(3).verify(&signed), Ok(()));
+        signed.time_ms
+    };
+    let now = world::now_unix_ms();
+    assert_eq!(time_of(false, 5_000), 5_000);
+    assert!(time_of(true, 5_000) >= now);
+    let later = now + 60 * 60 * 1_000;
+    assert_eq!(
+        time_of(true, later),
+        later,
+        "the clock is behind state time"
+    );
+}
+
+#[test]
+fn a_receipt_needs_a_majority() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let (one, two) = (cosigner(1, engine.clone()), cosigner(2, engine));
+    let tree_head = tree_heads[4];
+    let (own_head, _) = one.try_sign(tree_head, true).expect("signed");
+    one.announce(6, Some(own_head));
+    assert_eq!(
+        one.receipt(2, RequiredSigners::Nodes).expect("readable"),
+        None,
+        "one signature of three must not give a receipt"
+    );
+    let (peer_head, _) = two.try_sign(tree_head, true).expect("signed");
+    one.receive(vec![peer_head]);
+    let receipt = one
+        .receipt(2, RequiredSigners::Nodes)
+        .expect("readable")
+        .expect("a majority has signed");
+    assert_eq!(receipt.leaf, vec![2, 0]);
+    let leaf = merkle::leaf_hash(&receipt.leaf);
+    merkle::verify_inclusion(2, 5, &leaf, &receipt.proof.hashes, &tree_head.root).expect("proven");
+    assert_eq!(
+        one.receipt(5, RequiredSigners::Nodes).expect("readable"),
+        None,
+        "a leaf above the head must have no receipt"
+    );
+}
+
+/// In an idle journal no entry follows a change of the roster.
+#[test]
+fn counts_repeated_heads_by_the_current_roster() {
+    let (_disk, engine, tree_heads) = journal(3, 0);
+    let (one, two) = (cosigner(1, engine.clone()), cosigner(2, engine));
+    let (own_head, _) = one.try_sign(tree_heads[2], true).expect("signed");
+    one.announce(3, Some(own_head));
+    let (peer_head, _) = two.try_sign(tree_heads[2], true).expect("signed");
+    one.receive(vec![peer_head.clone()]);
+    assert!(one.cosigned().is_some(), "two of three are a majority");
+    one.follow(head_keys(5));
+    one.receive(vec![peer_head.clone()]);
+    assert_eq!(one.cosigned(), None, "two of five are no majority");
+    one.follow(head_keys(3));
+    one.receive(vec![peer_head]);
+    assert!(
+        one.cosigned().is_some(),
+        "two of three are a majority again"
+    );
+}
+
+#[test]
+fn refuses_a_witnessed_head_without_witnesses() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let (one, two) = (cosigner(1, engine.clone()), cosigner(2, engine));
+    let (own_head, _) = one.try_sign(tree_heads[4], true).expect("signed");
+    one.announce(6, Some(own_head));
+    let (peer_head, _) = two.try_sign(tree_heads[4], true).expect("signed");
+    one.receive(vec![peer_head]);
+    let head = one.cosigned().expect("a majority has signed");
+    assert_eq!(one.receive_witnessed(&head.note), Err(BadHead::Signature));
+    assert_eq!(one.witnessed(), None);
+}
+
+/// Otherwise each node would send the same heads to all others after every COMMIT.
+#[test]
+fn only_the_leader_of_a_positive_entry_asks_for_its_head() {
+    let (_disk, engine, _) = journal(1, 0);
+    let one = cosigner(1, engine);
+    one.expect_witnesses(1, 2);
+    assert!(!one.is_head_awaited(), "node 2 leads and asks");
+    assert_eq!(*one.watch_witness_demand().borrow(), 1);
+    one.expect_witnesses(2, 1);
+    assert!(one.is_head_awaited());
+    assert_eq!(*one.watch_witness_demand().borrow(), 2);
+}
+
+#[test]
+fn a_receipt_that_needs_witnesses_asks_for_a_head_on_every_node() {
+    let (_disk, engine, _) = journal(1, 0);
+    let one = cosigner(1, engine);
+    one.expect_witnesses(1, 2);
+    one.needs_witnesses(1);
+    assert!(one.is_head_awaited());
+}
+
+#[test]
+fn never_signs_a_lower_head() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let one = cosigner(1, engine);
+    assert!(one.try_sign(tree_heads[4], true).is_some());
+    assert!(one.try_sign(tree_heads[2], true).is_none());
+    assert!(
+        one.try_sign(tree_heads[4], true).is_some(),
+        "signing the same head again must be allowed"
+    );
+    assert!(one.try_sign(tree_heads[5], true).is_some());
+}
+
+#[test]
+fn signs_nothing_after_a_restart_until_the_tree_has_caught_up() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let (_, record) = cosigner(1, engine.clone())
+        .try_sign(tree_heads[4], true)
+        .expect("signed");
+    persist(&engine, record);
+    let restarted = cosigner(1, engine);
+    assert!(
+        restarted.try_sign(tree_heads[2], true).is_none(),
+        "a smaller tree must wait"
+    );
+    assert_eq!(restarted.fork(), None, "a smaller tree is no fork");
+    assert!(restarted.try_sign(tree_heads[4], true).is_some());
+    assert!(restarted.try_sign(tree_heads[5], true).is_some());
+}
+
+/// The sentinel gets a head of each history.
+#[test]
+fn proves_a_fork_once_it_has_a_head_of_its_own_tree() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let (_other_disk, other, other_heads) = journal(6, 1);
+    let (one, liar) = (cosigner(1, engine.clone()), cosigner(2, other));
+    one.announce(6, None);
+    assert_eq!(one.contradiction(), None);
+    let (foreign, _) = liar.try_sign(other_heads[3], true).expect("signed");
+    one.receive(vec![foreign.clone()]);
+    assert!(one.fork().is_some());
+    assert_eq!(
+        one.contradiction(),
+        None,
+        "a node that has signed nothing has no proof yet"
+    );
+    let peers = [2, 3].map(|node| cosigner(node, engine.clone()));
+    let heads = peers.iter().map(|it| it.try_sign(tree_heads[4], true));
+    let heads = heads.map(|it| it.expect("signed").0);
+    one.receive(heads.collect());
+    let (found, own_head) = one
+        .contradiction()
+        .expect("the heads of its peers must complete the proof");
+    let text = |size, root: &Digest| head_keys(3).text(size, root);
+    assert_eq!(found.text(), text(foreign.size, &foreign.root));
+    assert_eq!(
+        own_head.text(),
+        text(tree_heads[4].size, &tree_heads[4].root)
+    );
+}
+
+#[test]
+fn signs_nothing_if_the_journal_differs_from_the_signed_one() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let (_, record) = cosigner(1, engine)
+        .try_sign(tree_heads[4], true)
+        .expect("signed");
+    let (_other_disk, other, other_heads) = journal(6, 1);
+    persist(&other, record);
+    let restarted = cosigner(1, other);
+    assert!(restarted.try_sign(other_heads[5], true).is_none());
+    assert!(restarted.fork().is_some());
+    assert!(
+        restarted.try_sign(other_heads[5], true).is_none(),
+        "the node must never sign again"
+    );
+}
+
+#[test]
+fn a_held_red_withholds_positive_markers_until_a_stop() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let one = cosigner(1, engine);
+    let head_of = |at: usize, kind| UnsignedHead {
+        kind,
+        ..tree_heads[at]
+    };
+    one.hold(CosignHold::RedHeld);
+    assert!(
+        one.try_sign(head_of(0, HeadKind::Neutral), true).is_some(),
+        "a neutral head must be signed"
+    );
+    assert!(one.try_sign(head_of(1, HeadKind::Positive), true).is_none());
+    assert!(
+        one.try_sign(head_of(2, HeadKind::Neutral), true).is_none(),
+        "a head above the withheld marker must be withheld too"
+    );
+    assert!(
+        one.try_sign(head_of(3, HeadKind::Stop), true).is_some(),
+        "the head of a stop must be signed"
+    );
+    assert!(one.try_sign(head_of(4, HeadKind::Positive), true).is_none());
+    let (lifted, _) = one.hold(CosignHold::None).expect("the withheld head");
+    assert_eq!(lifted.size, 5);
+}
+
+/// The epoch of an amendment permits something, although a stop publishes the same kind of record.
+#[test]
+fn an_amendment_does_not_release_withheld_heads() {
+    let published = |safety_state| {
+        Event::EpochPublished(Box::new(AutonomyEpochV1 {
+            autonomy_epoch: AutonomyEpoch(2),
+            active_mode: Mode::HumanGated,
+            activation_receipt_id: Digest::ZERO,
+            grants_digest: Digest::ZERO,
+            issuance_frozen: false,
+            constitution_epoch: ConstitutionEpoch(1),
+            quorum_key_epoch: KeyEpoch(1),
+            constitution_digest: Digest::ZERO,
+            effective_at: 0,
+            safety_state,
+        }))
+    };
+    let kind = |safety_state| HeadKind::of(&[published(safety_state)]);
+    assert_eq!(kind(SafetyState::Stopped), HeadKind::Stop);
+    assert_eq!(kind(SafetyState::Normal), HeadKind::Neutral);
+}
+
+/// A reader that knows only the earlier nodes needs this head to learn of the new ones.
+#[test]
+fn a_hold_never_withholds_a_changed_roster() {
+    let changed = Event::RosterChanged(Box::new(roster(3)));
+    assert_eq!(HeadKind::of(&[changed]), HeadKind::Stop);
+}
+
+#[test]
+fn a_fork_by_a_peer_stops_all_signing() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let (_other_disk, other, other_heads) = journal(6, 1);
+    let one = cosigner(1, engine);
+    let (own_head, _) = one.try_sign(tree_heads[3], true).expect("signed");
+    one.announce(6, Some(own_head));
+    let (forked, _) = cosigner(2, other)
+        .try_sign(other_heads[3], true)
+        .expect("signed");
+    one.receive(vec![forked.clone()]);
+    assert_eq!(one.fork().map(|fork| *fork.found), Some(forked));
+    assert!(one.try_sign(tree_heads[5], true).is_none());
+}
+
+#[test]
+fn a_node_without_a_vote_signs_no_heads() {
+    let (_disk, engine, tree_heads) = journal(6, 0);
+    let one = cosigner(1, engine);
+    one.hold(CosignHold::RedHeld);
+    let positive = UnsignedHead {
+        kind: HeadKind::Positive,
+        ..tree_heads[1]
+    };
+    assert!(one.try_sign(positive, true).is_none());
+    assert!(one.try_sign(tree_heads[2], false).is_none());
+    assert!(
+        one.hold(CosignHold::None).is_none(),
+        "the withheld head must be forgotten"
+    );
+    assert!(
+        one.try_sign(tree_heads[3], true).is_some(),
+        "a node that has its vote back must sign"
+    );
+}
+
+/// Trust in the first roster, which has three voters.
+fn trusted_roster() -> TrustedRoster {
+    let root = RootInForce {
+        scope: Scope {
+            organism_id: origin().organism,
+            organism_epoch: 1,
+        },
+        key: key(9, 9).public_key(),
+        kernel_digest: Digest::ZERO,
+        acts: 0,
+        roster_epoch: RosterEpoch(1),
+    };
+    TrustedRoster::of_roster(origin(), roster(3), root).expect("a valid policy")
+}
+
+#[test]
+fn a_peer_without_new_links_causes_no_fsync() {
+    let (disk, engine, _) = journal(0, 0);
+    let log_store = LogStore::open(engine.clone()).expect("a new log");
+    let rejoined = Arc::new(RejoinRecord::open(engine.clone()).expect("readable"));
+    let cosigner = Arc::new(cosigner(1, engine));
+    let beginning = Beginning::of_genesis(trusted_roster());
+    let opening = StateMachine::open(&log_store, (NodeId(1), beginning), cosigner, rejoined);
+    let machine = block_on(opening).expect("an empty journal");
+    let syncs = disk.syncs();
+    block_on(machine.store_peer_links(Vec::new())).expect("readable");
+    assert_eq!(disk.syncs(), syncs);
+}
+
+#[test]
+fn takes_only_links_up_to_the_applied_roster() {
+    let changed = |epoch| {
+        let next = RosterV1 {
+            roster_epoch: RosterEpoch(epoch),
+            ..roster(3)
+        };
+        Event::RosterChanged(Box::new(next)).to_canonical()
+    };
+    let (_disk, engine, tree_heads) = journal_of((2..=4).map(changed));
+    let (one, two) = (cosigner(1, engine.clone()), cosigner(2, engine));
+    let (own_head, _) = one.try_sign(tree_heads[2], true).expect("signed");
+    one.announce(3, Some(own_head));
+    let (peer_head, _) = two.try_sign(tree_heads[2], true).expect("signed");
+    one.receive(vec![peer_head]);
+    let link = |at| {
+        one.receipt(at, RequiredSigners::Nodes)
+            .expect("readable")
+            .expect("a majority has signed")
+    };
+    let accepted_epochs = |applied, links: Vec<Receipt>| {
+        let links = chain::links_after(trusted_roster(), RosterEpoch(applied), links);
+        links.iter().map(|(epoch, _)| epoch.0).collect::<Vec<_>>()
+    };
+    let all = || (0..3).map(link).collect::<Vec<_>>();
+    assert_eq!(accepted_epochs(4, all()), [2, 3, 4]);
+    assert_eq!(accepted_epochs(3, all()), [2, 3]);
+    assert_eq!(accepted_epochs(1, all()), [0; 0]);
+    // A missing link ends the chain. Another link before the chain does not.
+    assert_eq!(accepted_epochs(4, vec![link(0), link(2)]), [2]);
+    assert_eq!(accepted_epochs(4, vec![link(2), link(0), link(1)]), [2, 3]);
+}

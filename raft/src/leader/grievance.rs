@@ -1,0 +1,344 @@
+//! Decides when a node deposes its leader. Pure: the caller passes what the node sees and the time,
+//! and carries out the returned effects.
+//!
+//! ```text
+//!   a command is missing ─▶ Offer ─▶ 4 election timeouts ─▶ StopAnswering, Tell ─▶ a majority does ─▶ Campaign
+//!                             └─ journaled, or another leader: start again                 └─ else: answer again
+//! ```
+//!
+//! A leader is deposed only for a command that it leaves out of the journal, and only by a
+//! majority. The command is a RED (a signed order to stop) or a tick, which moves the journal's
+//! clock. Each node of this majority holds the missing command itself, has offered it to this
+//! leader, and is caught up. So one node can neither depose a leader nor persuade others to do so.
+//! Alone it only ignores the leader for a moment, and starts no election. After each complaint a
+//! node pauses, longer each time. So a command that no leader can put into the journal causes only
+//! a few elections.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use redlatch_link::world::Monotonic;
+use redlatch_types::records::GrievanceCause;
+
+use crate::log::config::Timing;
+
+/// Longest pause between two complaints of a node.
+pub(crate) const COMPLAINT_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// Election timeouts that a leader has to journal an offered command. A node also waits at least
+/// this long between two complaints.
+const JOURNAL_WAIT_ELECTIONS: u32 = 4;
+
+/// A leader in one term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LeaderTerm {
+    pub(crate) leader: u64,
+    pub(crate) term: u64,
+}
+
+/// What the node knows about its leader and itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LeaderObservation {
+    /// The leader that this node follows. `None` if it follows none.
+    pub(crate) leader_term: Option<LeaderTerm>,
+    /// Commands that this node holds and its applied journal lacks.
+    pub(crate) missing_commands: BTreeSet<GrievanceCause>,
+    /// Term and index of the last entry in the node's log.
+    pub(crate) log: (u64, u64),
+    /// Whether the node has applied everything that a majority has.
+    pub(crate) caught_up: bool,
+    /// The voters.
+    pub(crate) voters: BTreeSet<u64>,
+}
+
+/// What the caller must do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// Offer the leader the missing commands, and confirm it with [`LeaderWatchdog::offered`].
+    Offer(LeaderTerm, BTreeSet<GrievanceCause>),
+    /// Accept nothing from this leader until the given time.
+    StopAnswering(LeaderTerm, GrievanceCause, Monotonic),
+    /// Send the complaint with its evidence to the peers. This is repeated until the complaint
+    /// ends, because messages can be lost.
+    SendComplaint(LeaderTerm, GrievanceCause),
+    /// Campaign.
+    Campaign(LeaderTerm, GrievanceCause),
+}
+
+impl Effect {
+    /// Whether the effect still applies while this node follows `leader_term`. An effect never
+    /// applies to the next leader, which has left out nothing.
+    pub(crate) fn is_due(&self, leader_term: Option<LeaderTerm>) -> bool {
+        let (Effect::Offer(target, _)
+        | Effect::StopAnswering(target, ..)
+        | Effect::SendComplaint(target, _)
+        | Effect::Campaign(target, _)) = self;
+        leader_term == Some(*target)
+    }
+}
+
+/// A complaint about a leader.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Complaint {
+    pub(crate) leader_term: LeaderTerm,
+    pub(crate) cause: GrievanceCause,
+    /// Term and index of the last entry in the complaining node's log.
+    pub(crate) log: (u64, u64),
+    /// When it was made, or received first.
+    pub(crate) at: Monotonic,
+}
+
+/// The complaints of this node and of its peers.
+#[derive(Debug)]
+pub(crate) struct LeaderWatchdog {
+    own_id: u64,
+    times: Times,
+    /// The leader that this node followed last.
+    leader_term: Option<LeaderTerm>,
+    /// The commands that this leader was offered, and since when.
+    offered: BTreeMap<GrievanceCause, Monotonic>,
+    /// This node's last complaint, about any leader.
+    last_complaint: Option<Complaint>,
+    /// How long this node pauses after that complaint.
+    pause: Duration,
+    /// Whether this node has campaigned because of it.
+    campaigned: bool,
+    /// The last complaint of each peer.
+    peer_complaints: BTreeMap<u64, Complaint>,
+}
+
+/// Durations that follow from the election timing.
+#[derive(Clone, Copy, Debug)]
+struct Times {
+    heartbeat: Duration,
+    /// For this long after its last answer to a leader, a follower elects no other node.
+    lease: Duration,
+    /// How long a leader has to journal an offered command. This is also the shortest pause.
+    journal_wait: Duration,
+}
+
+impl Times {
+    /// How long a leader is not answered: until its current lease has run out, and for one more
+    /// lease.
+    fn silence(&self) -> Duration {
+        self.lease * 2
+    }
+}
+
+impl LeaderWatchdog {
+    pub(crate) fn new(own_id: u64, timing: Timing) -> LeaderWatchdog {
+        let lease = Duration::from_millis(timing.election_ms_max);
+        LeaderWatchdog {
+            own_id,
+            times: Times {
+                heartbeat: Duration::from_millis(timing.heartbeat_ms),
+                lease,
+                journal_wait: lease * JOURNAL_WAIT_ELECTIONS,
+            },
+            leader_term: None,
+            offered: BTreeMap::new(),
+            last_complaint: None,
+            pause: Duration::ZERO,
+            campaigned: false,
+            peer_complaints: BTreeMap::new(),
+        }
+    }
+
+    /// Records that the leader was offered these commands.
+    pub(crate) fn offered(
+        &mut self,
+        now: Monotonic,
+        leader_term: LeaderTerm,
+        causes: &BTreeSet<GrievanceCause>,
+    ) {
+        if self.leader_term == Some(leader_term) {
+            for cause in causes {
+                self.offered.entry(*cause).or_insert(now);
+            }
+        }
+    }
+
+    /// Records a peer's complaint. It has no effect alone. A repeated complaint counts from its
+    /// first time, however late the repeat arrives. A new complaint comes only after a pause.
+    pub(crate) fn record_peer_complaint(&mut self, peer: u64, mut complaint: Complaint) {
+        let known = self.peer_complaints.get(&peer);
+        let repeated = known.filter(|it| {
+            let is_same = (it.leader_term, it.cause) == (complaint.leader_term, complaint.cause);
+            is_same && complaint.at.since(it.at) < self.times.journal_wait
+        });
+        complaint.at = repeated.map_or(complaint.at, |it| it.at);
+        self.peer_complaints.insert(peer, complaint);
+    }
+
+    /// Checks the situation and returns what to do.
+    pub(crate) fn check(&mut self, now: Monotonic, observation: &LeaderObservation) -> Vec<Effect> {
+        if self
+            .last_complaint
+            .is_some_and(|it| !observation.missing_commands.contains(&it.cause))
+        {
+            // The journal has the command now, so the pauses start short again.
+            self.pause = Duration::ZERO;
+        }
+        if let Some(leader_term) = observation
+            .leader_term
+            .filter(|it| self.leader_term != Some(*it))
+        {
+            self.follow_leader(leader_term);
+        }
+        self.offered
+            .retain(|it, _| observation.missing_commands.contains(it));
+        let Some(leader_term) = observation
+            .leader_term
+            .filter(|_| observation.voters.contains(&self.own_id))
+        else {
+            return Vec::new();
+        };
+        let mut effects = Vec::new();
+        let is_not_offered = |cause: &&GrievanceCause| !self.offered.contains_key(cause);
+        let not_offered: BTreeSet<_> = observation
+            .missing_commands
+            .iter()
+            .filter(is_not_offered)
+            .copied()
+            .collect();
+        if !not_offered.is_empty() {
+            effects.push(Effect::Offer(leader_term, not_offered));
+        }
+        let current = self.current_complaint(now, leader_term, observation);
+        let new = match current {
+            Some(_) => None,
+            None => self.complain(now, leader_term, observation),
+        };
+        if let Some(complaint) = new {
+            let until = now.plus(self.times.silence());
+            effects.push(Effect::StopAnswering(leader_term, complaint.cause, until));
+        }
+        if let Some(complaint) = current.or(new) {
+            effects.push(Effect::SendComplaint(leader_term, complaint.cause));
+            if !self.campaigned && self.may_campaign(now, leader_term, &observation.voters) {
+                self.campaigned = true;
+                effects.push(Effect::Campaign(leader_term, complaint.cause));
+            }
+        }
+        effects
+    }
+
+    /// Follows a leader in a new term. If the leader is the same as before, the earlier offers
+    /// still count. Otherwise a leader could escape by getting itself re-elected. It gets half a
+    /// lease more, because the election took time.
+    fn follow_leader(&mut self, leader_term: LeaderTerm) {
+        if self
+            .leader_term
+            .is_some_and(|it| it.leader == leader_term.leader)
+        {
+            let longer = self.times.lease / 2;
+            self.offered
+                .values_mut()
+                .for_each(|at| *at = at.plus(longer));
+        } else {
+            self.offered.clear();
+        }
+        self.leader_term = Some(leader_term);
+    }
+
+    /// This node's current complaint about this leader. `None` if it has ended.
+    fn current_complaint(
+        &self,
+        now: Monotonic,
+        leader_term: LeaderTerm,
+        observation: &LeaderObservation,
+    ) -> Option<Complaint> {
+        self.last_complaint.filter(|it| {
+            it.leader_term == leader_term
+                && self.is_active(it, now)
+                && observation.missing_commands.contains(&it.cause)
+        })
+    }
+
+    /// Complains if there is a cause and the pause after the last complaint is over.
+    fn complain(
+        &mut self,
+        now: Monotonic,
+        leader_term: LeaderTerm,
+        observation: &LeaderObservation,
+    ) -> Option<Complaint> {
+        let cause = self
+            .due_cause(now, leader_term)
+            .filter(|_| observation.caught_up)?;
+        self.last_complaint = Some(Complaint {
+            leader_term,
+            cause,
+            log: observation.log,
+            at: now,
+        });
+        self.pause = (self.pause * 2).clamp(
+            self.times.journal_wait,
+            COMPLAINT_PAUSE_MAX.max(self.times.journal_wait),
+        );
+        self.campaigned = false;
+        self.last_complaint
+    }
+
+    /// The cause for a new complaint: the command that the leader was offered first. After half of
+    /// its pause, a node can already join a peer's complaint with the same cause. So two nodes
+    /// whose pauses are equally long, but begin at different times, still complain together.
+    fn due_cause(&self, now: Monotonic, leader_term: LeaderTerm) -> Option<GrievanceCause> {
+        let since = self.last_complaint.map(|it| now.since(it.at));
+        let has_paused =
+            |pause: Duration| since.is_none_or(|since| since >= pause.max(self.times.journal_wait));
+        let is_overdue = |at: Monotonic| now.since(at) >= self.times.journal_wait;
+        let overdue = self.offered.iter().filter(|(_, at)| is_overdue(**at));
+        if has_paused(self.pause) {
+            return overdue.min_by_key(|(_, at)| **at).map(|(cause, _)| *cause);
+        }
+        let joins = |cause: &GrievanceCause| {
+            let mut complaints = self.peer_complaints.values();
+            complaints.any(|it| {
+                it.leader_term == leader_term && it.cause == *cause && self.is_active(it, now)
+            })
+        };
+        let mut overdue = overdue.map(|(cause, _)| *cause);
+        overdue.find(joins).filter(|_| has_paused(self.pause / 2))
+    }
+
+    /// Whether this node may campaign now. The leases that a majority gave this leader must have
+    /// run out. The complaining nodes then campaign in turn, the longest log first, because no
+    /// other node could win their votes.
+    fn may_campaign(
+        &self,
+        now: Monotonic,
+        leader_term: LeaderTerm,
+        voters: &BTreeSet<u64>,
+    ) -> bool {
+        let Some(last_complaint) = self.last_complaint else {
+            return false;
+        };
+        let own_id = (last_complaint.log, self.own_id);
+        let peer_complaints = self.peer_complaints.iter().map(|(peer, it)| (*peer, *it));
+        let complaints = peer_complaints
+            .chain([(self.own_id, last_complaint)])
+            .filter(|(node, it)| {
+                voters.contains(node) && it.leader_term == leader_term && self.is_active(it, now)
+            });
+        let (mut since, mut turn) = (Vec::new(), 0);
+        for (node, complaint) in complaints {
+            since.push(complaint.at);
+            turn += u32::from((complaint.log, node) > own_id);
+        }
+        since.sort();
+        let Some(majority_since) = since.get(voters.len() / 2) else {
+            return false;
+        };
+        // Add one heartbeat, because a message just before the complaint may still have been
+        // answered.
+        let wait = self.times.lease + self.times.heartbeat * (1 + 2 * turn);
+        now.since(*majority_since) >= wait
+    }
+
+    fn is_active(&self, complaint: &Complaint, now: Monotonic) -> bool {
+        now.since(complaint.at) < self.times.silence()
+    }
+}
+
+#[cfg(test)]
+mod tests;

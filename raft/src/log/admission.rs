@@ -1,0 +1,274 @@
+//! Decodes the commands of an entry and checks their signatures while the entry is being written.
+//! This is called admission. Applying the entry later needs only the result.
+//!
+//! ```text
+//!   append ─┬─▶ fsync ─▶ majority ─▶ apply ──▶ take ◀──────────────┐ usually finished before
+//!           └─▶ begin ──▶ another thread: decode, every signature ─┘
+//! ```
+//!
+//! `begin` admits a short batch itself while the disk syncs it, because a hop to another thread and
+//! back takes about as long.
+//!
+//! Admission reads no state, so an early check gives the same result as a late one.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use openraft::EntryPayload;
+use redlatch_journal::{Command, EntryId, admit};
+use redlatch_link::world;
+use redlatch_types::Refusal;
+use tokio::sync::oneshot;
+
+use crate::log::batch::Batch;
+use crate::log::config::{Entry, LogId};
+
+/// Most entries whose admission has begun and whose result is not taken yet. Further entries are
+/// admitted when they are applied.
+const ADMISSIONS_MAX: usize = 32;
+
+/// Most bytes of a batch that is admitted without another thread. That is one or two commands, and
+/// never more than a few signatures.
+const SHORT_BYTES_MAX: usize = 2 << 10;
+
+/// A batch with every signature checked.
+#[derive(Debug)]
+pub(crate) struct Admitted {
+    /// The entry that holds the batch.
+    pub(crate) entry: EntryId,
+    /// The result of each command, in order.
+    pub(crate) commands: Vec<Result<Command, Refusal>>,
+}
+
+/// The result of a batch that is being admitted.
+type PendingAdmission = oneshot::Receiver<Option<Admitted>>;
+
+/// Batches that are being admitted, by log index.
+#[derive(Debug, Default)]
+pub(crate) struct Admissions {
+    /// Whether a state machine applies the written entries.
+    enabled: AtomicBool,
+    running: Mutex<BTreeMap<u64, (LogId, PendingAdmission)>>,
+}
+
+impl Admissions {
+    /// Starts early admission. The state machine calls this when it opens.
+    pub(crate) fn enable(&self) {
+        self.enabled.store(true, Ordering::Relaxed);
+    }
+
+    /// Starts to admit entries whose fsync has begun.
+    pub(crate) fn begin(&self, entries: &[Entry]) {
+        if !self.enabled.load(Ordering::Relaxed) {
+            return;
+        }
+        for entry in entries {
+            let EntryPayload::Normal(batch) = &entry.payload else {
+                continue;
+            };
+            let (sender, result) = oneshot::channel();
+            {
+                let mut running = self.running();
+                // An entry replaces an earlier one at the same index, because the log was truncated
+                // there.
+                let room =
+                    running.len() < ADMISSIONS_MAX || running.contains_key(&entry.log_id.index);
+                if !room {
+                    continue;
+                }
+                running.insert(entry.log_id.index, (entry.log_id, result));
+            }
+            if is_quick(batch) {
+                // The receiver is in `running`, or a later entry has replaced it.
+                let _ = sender.send(admitted(batch, &entry.log_id));
+                continue;
+            }
+            let (batch, log_id) = (batch.clone(), entry.log_id);
+            world::spawn(async move {
+                let admitted = world::blocking(move || admitted(&batch, &log_id)).await;
+                // If the entry was truncated, no task waits for the result.
+                let _ = sender.send(admitted);
+            });
+        }
+    }
+
+    /// The result of an entry's batch. `None` if the batch is malformed or was built in another
+    /// term. A deposed leader's batch must not take effect late.
+    pub(crate) async fn take(&self, log_id: LogId, batch: &Batch) -> Option<Admitted> {
+        let early = {
+            let mut running = self.running();
+            let later = running.split_off(&log_id.index.saturating_add(1));
+            let early = running.remove(&log_id.index);
+            // Earlier entries are applied already, so their results are not needed.
+            *running = later;
+            early
+        };
+        // Another entry at this index may have been truncated since its admission began.
+        if let Some((admitted_id, result)) = early
+            && admitted_id == log_id
+            && let Ok(admitted) = result.await
+        {
+            return admitted;
+        }
+        if is_quick(batch) {
+            return admitted(batch, &log_id);
+        }
+        let batch = batch.clone();
+        world::blocking(move || admitted(&batch, &log_id)).await
+    }
+
+    fn running(&self) -> MutexGuard<'_, BTreeMap<u64, (LogId, PendingAdmission)>> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether admission of the batch takes less time than a hop to another thread. A leader has
+/// admitted its commands before. It sends an entry to its followers only after `begin`, so it checks
+/// no signature there.
+fn is_quick(batch: &Batch) -> bool {
+    match batch.unadmitted() {
+        Some(unadmitted) => unadmitted == 0,
+        None => batch.byte_len() <= SHORT_BYTES_MAX,
+    }
+}
+
+/// Decodes a batch and checks every signature in it. `None` if the batch is malformed or was built
+/// in another term than its entry.
+pub(crate) fn admitted(batch: &Batch, log_id: &LogId) -> Option<Admitted> {
+    let content = batch.decode().ok()?;
+    if content.term != log_id.leader_id.term {
+        return None;
+    }
+    let mut known = batch.take_admitted().into_iter();
+    let mut admit_once = |bytes: &[u8]| known.next().flatten().map_or_else(|| admit(bytes), Ok);
+    Some(Admitted {
+        entry: EntryId {
+            term: content.term,
+            leader: content.leader,
+            index: log_id.index,
+        },
+        commands: content.commands.into_iter().map(&mut admit_once).collect(),
+    })
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use futures::FutureExt;
+    use openraft::CommittedLeaderId;
+    use redlatch_types::Canonical;
+    use redlatch_types::command::RawCommand;
+
+    use super::*;
+    use crate::log::batch::BatchContent;
+
+    fn entry(term: u64, index: u64, commands: Vec<Vec<u8>>) -> Entry {
+        let content = BatchContent {
+            term,
+            leader: 1,
+            commands,
+        };
+        Entry {
+            log_id: LogId::new(CommittedLeaderId::new(term, 0), index),
+            payload: EntryPayload::Normal(Batch::new(&content).expect("small")),
+        }
+    }
+
+    fn batch(entry: &Entry) -> &Batch {
+        match &entry.payload {
+            EntryPayload::Normal(batch) => batch,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn enabled() -> Admissions {
+        let admissions = Admissions::default();
+        admissions.enable();
+        admissions
+    }
+
+    fn checkpoint() -> Vec<u8> {
+        RawCommand::Checkpoint.to_canonical()
+    }
+
+    #[tokio::test]
+    async fn early_admission_gives_the_same_result_as_late_admission() {
+        let admissions = enabled();
+        let first = entry(3, 7, vec![checkpoint(), vec![0xff]]);
+        let late = admitted(batch(&first), &first.log_id).expect("the batch must be admitted");
+        admissions.begin(std::slice::from_ref(&first));
+        let early = admissions.take(first.log_id, batch(&first)).await;
+        let early = early.expect("the batch must be admitted");
+        assert_eq!(early.entry, late.entry);
+        assert_eq!(early.commands, late.commands);
+        assert_eq!(early.commands[1], Err(Refusal::NotCanonical));
+    }
+
+    #[tokio::test]
+    async fn needs_no_other_thread_for_a_short_or_admitted_batch() {
+        let admissions = enabled();
+        let long = vec![vec![0xff; SHORT_BYTES_MAX]];
+        let is_ready = |entry: &Entry| {
+            admissions.begin(std::slice::from_ref(entry));
+            let taken = admissions.take(entry.log_id, batch(entry)).now_or_never();
+            taken.is_some()
+        };
+        assert!(is_ready(&entry(3, 7, vec![checkpoint()])));
+        assert!(!is_ready(&entry(3, 8, long.clone())));
+        let by_leader = |admitted| {
+            let mut entry = entry(3, 9, long.clone());
+            entry.payload = EntryPayload::Normal(batch(&entry).clone().with_admitted(admitted));
+            entry
+        };
+        assert!(is_ready(&by_leader(vec![Some(Command::Checkpoint)])));
+        assert!(
+            !is_ready(&by_leader(vec![None])),
+            "a leader must not check signatures before it sends the entry"
+        );
+    }
+
+    #[tokio::test]
+    async fn admits_the_entry_that_replaced_a_truncated_one() {
+        let admissions = enabled();
+        let truncated = entry(3, 7, vec![vec![0xff]]);
+        let replacement = entry(4, 7, vec![checkpoint()]);
+        admissions.begin(&[truncated.clone(), replacement.clone()]);
+        let result = admissions
+            .take(replacement.log_id, batch(&replacement))
+            .await;
+        assert_eq!(
+            result.expect("the batch must be admitted").commands,
+            [Ok(Command::Checkpoint)]
+        );
+        // The admission began for an entry that was truncated. The applied entry is admitted
+        // separately.
+        admissions.begin(&[truncated]);
+        let result = admissions
+            .take(replacement.log_id, batch(&replacement))
+            .await;
+        assert_eq!(
+            result.expect("the batch must be admitted").commands,
+            [Ok(Command::Checkpoint)]
+        );
+    }
+
+    #[tokio::test]
+    async fn bounds_running_admissions_and_drops_skipped_ones() {
+        let admissions = enabled();
+        let many: Vec<Entry> = (0..100).map(|n| entry(3, n, vec![checkpoint()])).collect();
+        admissions.begin(&many);
+        assert_eq!(admissions.running().len(), ADMISSIONS_MAX);
+        let late_entry = &many[90];
+        let result = admissions.take(late_entry.log_id, batch(late_entry)).await;
+        assert_eq!(result.expect("the batch must be admitted").entry.index, 90);
+        assert!(admissions.running().is_empty());
+    }
+
+    #[test]
+    fn does_not_admit_a_batch_of_another_term() {
+        let wrong = entry(3, 7, vec![checkpoint()]);
+        let log_id = LogId::new(CommittedLeaderId::new(4, 0), 7);
+        assert!(admitted(batch(&wrong), &log_id).is_none());
+        assert!(admitted(&Batch::from_log(vec![9]), &log_id).is_none());
+    }
+}

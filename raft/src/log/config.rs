@@ -1,0 +1,122 @@
+//! openraft's type configuration with its aliases, and the timing and size settings with their
+//! reasons. No other file of redlatch names a type parameter of openraft.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::log::batch::Batch;
+
+openraft::declare_raft_types!(
+    /// The type configuration with which redlatch runs openraft.
+    pub TypeConfig:
+        D = Batch,
+        R = EntryOutcome,
+        NodeId = u64,
+        Node = openraft::EmptyNode,
+        SnapshotData = Vec<u8>,
+        AsyncRuntime = crate::log::runtime::Runtime,
+);
+
+/// A handle to the running consensus core.
+pub type Raft = openraft::Raft<TypeConfig>;
+/// One entry of the Raft log.
+pub type Entry = openraft::Entry<TypeConfig>;
+/// Position of an entry: term and index.
+pub type LogId = openraft::LogId<u64>;
+/// A vote as it is stored and compared.
+pub type Vote = openraft::Vote<u64>;
+/// The voters and learners as openraft stores them.
+pub type Membership = openraft::Membership<u64, openraft::EmptyNode>;
+/// A membership with the log id of its entry.
+pub type StoredMembership = openraft::StoredMembership<u64, openraft::EmptyNode>;
+/// openraft's description of a snapshot.
+pub type SnapshotMeta = openraft::SnapshotMeta<u64, openraft::EmptyNode>;
+/// A snapshot: its description and its bytes.
+pub type Snapshot = openraft::Snapshot<TypeConfig>;
+/// The error by which storage tells openraft that it has failed. openraft always stops then.
+pub type StorageError = openraft::StorageError<u64>;
+
+/// The result of one Raft entry on this node. It stays inside the process: openraft passes it from
+/// the state machine to the proposer that wrote the entry.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub enum EntryOutcome {
+    /// A blank or membership entry.
+    #[default]
+    Empty,
+    /// The batch is malformed, or was built in another term than its entry. Every node skips it.
+    Void,
+    /// The batch was applied. There is one outcome per command, in the same order.
+    #[serde(skip)]
+    Applied(Arc<crate::log::applied::AppliedEntry>),
+}
+
+/// Heartbeat and election timing, in milliseconds of monotonic time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timing {
+    /// Interval between heartbeats. openraft also uses it as the deadline of one AppendEntries,
+    /// including the follower's fsync. So it must be well above the time of the slowest healthy
+    /// disk.
+    pub heartbeat_ms: u64,
+    /// Shortest wait after the leader's lease before a follower campaigns.
+    pub election_ms_min: u64,
+    /// Longest such wait. This is also the length of the leader's lease.
+    pub election_ms_max: u64,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        // 200 ms leave room for a 1 MiB entry and one slow fsync. After a leader fails, its lease
+        // ends within 1 s, and the next election starts at most 1 s later.
+        Self {
+            heartbeat_ms: 200,
+            election_ms_min: 600,
+            election_ms_max: 1_000,
+        }
+    }
+}
+
+/// Most entries in one AppendEntries. `network` also limits the bytes.
+const ENTRIES_PER_APPEND_MAX: u64 = 64;
+
+/// Entries that stay in the log below a snapshot. A node that was away briefly can then catch up
+/// from the log and needs no snapshot.
+const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 1_024;
+
+/// openraft's own configuration.
+///
+/// # Errors
+/// openraft's error if the timing contradicts itself: the heartbeat must be below the election
+/// wait, and the minimum below the maximum.
+pub fn openraft_config(
+    timing: Timing,
+) -> Result<Arc<openraft::Config>, Box<openraft::ConfigError>> {
+    let config = openraft::Config {
+        cluster_name: String::from("redlatch"),
+        heartbeat_interval: timing.heartbeat_ms,
+        election_timeout_min: timing.election_ms_min,
+        election_timeout_max: timing.election_ms_max,
+        max_payload_entries: ENTRIES_PER_APPEND_MAX,
+        // `machine` takes snapshots, and openraft never does. A snapshot must be exactly at a
+        // StateRoot leaf whose head a majority has cosigned. openraft's snapshots carry no proof.
+        snapshot_policy: openraft::SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: ENTRIES_KEPT_BEHIND_SNAPSHOT,
+        ..openraft::Config::default()
+    };
+    config.validate().map(Arc::new).map_err(Box::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_a_heartbeat_above_the_election_wait() {
+        assert!(openraft_config(Timing::default()).is_ok());
+        let slow_heartbeat = Timing {
+            heartbeat_ms: 700,
+            ..Timing::default()
+        };
+        assert!(openraft_config(slow_heartbeat).is_err());
+    }
+}

@@ -1,0 +1,229 @@
+//! Decides which membership entries may reach openraft, and which one a leader writes next. Pure.
+//!
+//! The roster is the list of nodes in the journal's state. Signed commands change it. openraft's
+//! own membership then follows the roster, one node at a time:
+//!
+//! ```text
+//!   roster event applied ─▶ next ─▶ add learner ─▶ caught up ─▶ joint ─▶ uniform ─▶ … ─▶ followed
+//! ```
+//!
+//! A follower checks each membership entry of the leader against its own applied roster. The entry
+//! must leave the voters unchanged, begin a joint step towards the roster, or end the joint step in
+//! progress. Otherwise the follower accepts only the entries before it, and answers with a partial
+//! success. If the entry was only early, the leader's retry passes once the follower has applied
+//! the change of the roster. Applied entries are not checked again. Until the genesis is applied,
+//! the roster of the genesis file is used.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use openraft::EntryPayload;
+use redlatch_types::NodeId;
+
+use crate::log::config::{Entry, Membership};
+
+/// The nodes of a roster, by seat.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Seats {
+    /// Nodes that vote.
+    pub voters: BTreeSet<u64>,
+    /// Nodes that only receive the journal.
+    pub learners: BTreeSet<u64>,
+}
+
+impl Seats {
+    /// The seats of a roster.
+    #[must_use]
+    pub fn of(roster: &redlatch_types::records::RosterV1) -> Seats {
+        let voters: BTreeSet<u64> = roster.voters().map(|node| node.node_id.0).collect();
+        let all = roster.nodes.iter().map(|node| node.node_id.0);
+        Seats {
+            learners: all.filter(|node| !voters.contains(node)).collect(),
+            voters,
+        }
+    }
+
+    /// All nodes of the roster.
+    #[must_use]
+    pub fn all(&self) -> BTreeSet<u64> {
+        self.voters.union(&self.learners).copied().collect()
+    }
+
+    /// Number of voters in a majority.
+    #[must_use]
+    pub fn majority(&self) -> usize {
+        self.voters.len() / 2 + 1
+    }
+
+    /// Whether the membership `next` may follow `now` while this roster is applied.
+    #[must_use]
+    pub fn permits(&self, now: &Membership, next: &Membership) -> bool {
+        let allowed_nodes = self.all().union(&nodes(now)).copied().collect();
+        let voters = match (
+            now.get_joint_config().as_slice(),
+            next.get_joint_config().as_slice(),
+        ) {
+            // The first entry of a log.
+            ([], [first]) => *first == self.voters,
+            ([current], [next]) => current == next,
+            ([current], [before, after]) => current == before && self.is_step(before, after),
+            // The end of a joint step.
+            ([_, after], [next]) => after == next,
+            _ => false,
+        };
+        voters && nodes(next).is_subset(&allowed_nodes)
+    }
+
+    /// Whether the step changes one node towards the roster.
+    fn is_step(&self, before: &BTreeSet<u64>, after: &BTreeSet<u64>) -> bool {
+        let mut changed = before.symmetric_difference(after);
+        match (changed.next(), changed.next()) {
+            (Some(node), None) => self.voters.contains(node) == after.contains(node),
+            _ => false,
+        }
+    }
+
+    /// Whether `membership` equals this roster, with no step in progress. A snapshot needs this. A
+    /// learner may be missing, because it does not count.
+    #[must_use]
+    pub fn equals(&self, membership: &Membership) -> bool {
+        let voters = membership.get_joint_config().as_slice();
+        voters == [self.voters.clone()] && nodes(membership).is_subset(&self.all())
+    }
+
+    /// Number of entries before the first forbidden one. `now` is the membership before `entries`,
+    /// and `applied` is the index of the last applied entry.
+    #[must_use]
+    pub fn accepted_count(
+        &self,
+        now: &Membership,
+        applied: Option<u64>,
+        entries: &[Entry],
+    ) -> usize {
+        let mut now = now;
+        for (accepted, entry) in entries.iter().enumerate() {
+            let EntryPayload::Membership(next) = &entry.payload else {
+                continue;
+            };
+            if Some(entry.log_id.index) <= applied {
+                continue;
+            }
+            if !self.permits(now, next) {
+                return accepted;
+            }
+            now = next;
+        }
+        entries.len()
+    }
+}
+
+fn nodes(membership: &Membership) -> BTreeSet<u64> {
+    membership.nodes().map(|(node, _)| *node).collect()
+}
+
+/// The next step of openraft's membership towards the roster, or what that step waits for. The
+/// leader makes the step, also if an earlier leader began it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Step {
+    /// The membership equals the roster.
+    #[default]
+    Followed,
+    /// A joint step is in progress and must end.
+    Close,
+    /// The node has left the roster, or has rejoined with another disk. openraft must forget its
+    /// log.
+    Drop(NodeId),
+    /// The node is in the roster and not in the membership yet.
+    AddLearner(NodeId),
+    /// The node becomes a voter once it has caught up.
+    Await(NodeId),
+    /// The node has caught up and becomes a voter.
+    Promote(NodeId),
+    /// The node stops voting.
+    Retire(NodeId),
+    /// This leader has left the roster, so another node must lead.
+    HandOver,
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::Followed => f.write_str("the membership is the roster"),
+            Step::Close => f.write_str("the joint step must end"),
+            Step::Drop(node) => write!(f, "node {node} leaves the membership"),
+            Step::AddLearner(node) => write!(f, "node {node} joins as a learner"),
+            Step::Await(node) => write!(f, "node {node} must catch up before it becomes a voter"),
+            Step::Promote(node) => write!(f, "node {node} becomes a voter"),
+            Step::Retire(node) => write!(f, "node {node} stops voting"),
+            Step::HandOver => {
+                f.write_str("this leader has left the roster, so another node must lead")
+            }
+        }
+    }
+}
+
+/// What a leader knows when it looks for the next step.
+#[derive(Debug)]
+pub struct MembershipView<'a> {
+    /// The leader.
+    pub own_id: u64,
+    /// The applied roster.
+    pub seats: &'a Seats,
+    /// The membership in effect.
+    pub membership: &'a Membership,
+    /// Nodes that have nearly the whole log.
+    pub caught_up: &'a BTreeSet<u64>,
+    /// Nodes that have the whole log.
+    pub fully_caught_up: &'a BTreeSet<u64>,
+    /// Nodes that rejoined with a new disk, while this leader remembers the log of the old one.
+    pub rejoined_nodes: &'a BTreeSet<u64>,
+}
+
+impl MembershipView<'_> {
+    /// The next step. Learners come first, because they decide nothing. Then comes a new voter that
+    /// has caught up, and then a voter that leaves. A replaced node stays until its replacement has
+    /// caught up. If the replaced node is the leader, another node must lead first. The replacement
+    /// trusts no roster that names this leader, and so accepts nothing from it.
+    #[must_use]
+    pub fn next(&self) -> Step {
+        let voters = match self.membership.get_joint_config().as_slice() {
+            [voters] => voters,
+            // Before the first entry there is nothing to change.
+            [] => return Step::Followed,
+            _ => return Step::Close,
+        };
+        let present = nodes(self.membership);
+        let learners = || present.difference(voters);
+        let wanted = self.seats.all();
+        if let Some(node) =
+            learners().find(|node| !wanted.contains(node) || self.rejoined_nodes.contains(node))
+        {
+            return Step::Drop(NodeId(*node));
+        }
+        if let Some(node) = wanted.difference(&present).next() {
+            return Step::AddLearner(NodeId(*node));
+        }
+        let mut joining = self.seats.voters.difference(voters);
+        let first_joining = joining.clone().next();
+        if let Some(node) = joining.find(|node| self.caught_up.contains(node)) {
+            return Step::Promote(NodeId(*node));
+        }
+        let mut remaining_voters = voters.intersection(&self.seats.voters);
+        if first_joining.is_some()
+            && !wanted.contains(&self.own_id)
+            && remaining_voters.any(|it| self.fully_caught_up.contains(it))
+        {
+            return Step::HandOver;
+        }
+        let leaving = voters.difference(&self.seats.voters).next();
+        let is_replaced = first_joining.is_some() && voters.len() <= self.seats.voters.len();
+        match (leaving, first_joining) {
+            (Some(node), _) if !is_replaced => Step::Retire(NodeId(*node)),
+            (_, Some(node)) => Step::Await(NodeId(*node)),
+            _ => Step::Followed,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

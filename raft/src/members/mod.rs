@@ -1,0 +1,11 @@
+//! Which nodes are voters and learners.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `membership` | the steps that move openraft's membership towards the roster |
+//! | `standing` | this node's place in the roster |
+//! | `rejoined` | whether the roster refers to this node's current disk |
+
+pub mod membership;
+pub(crate) mod rejoined;
+pub mod standing;

@@ -1,0 +1,74 @@
+//! The vote and incarnation with which a node returns after its disk has lost data. The incarnation
+//! counts the boots of a disk. Both are above everything that the node may have promised before.
+
+use crate::peer::peers::{PeerTable, VoteMark};
+
+/// Vote and incarnation for a node that comes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PromiseFloor {
+    /// Above the vote in every row. It names no candidate.
+    pub(crate) vote: VoteMark,
+    /// Above every remembered boot of this node.
+    pub(crate) incarnation: u64,
+}
+
+/// The floor above everything in `tables`.
+pub(crate) fn floor<'a>(own_id: u64, tables: impl Iterator<Item = &'a PeerTable>) -> PromiseFloor {
+    let (mut term, mut incarnation) = (0, 0);
+    for row in tables.flat_map(PeerTable::rows) {
+        term = term.max(row.vote.term);
+        if row.node == own_id {
+            incarnation = incarnation.max(row.incarnation);
+        }
+    }
+    PromiseFloor {
+        vote: VoteMark {
+            term: term.saturating_add(1),
+            node: None,
+            committed: false,
+        },
+        incarnation: incarnation.saturating_add(1),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::peers::{LogMark, PeerRow};
+
+    fn row(node: u64, incarnation: u64, term: u64) -> PeerRow {
+        PeerRow {
+            node,
+            incarnation,
+            vote: VoteMark {
+                term,
+                node: Some(node),
+                committed: true,
+            },
+            log: Some(LogMark { term, index: 5 }),
+        }
+    }
+
+    #[test]
+    fn the_floor_exceeds_every_remembered_vote_and_boot() {
+        let mut one = PeerTable::default();
+        one.merge_rows(&row(2, 7, 4));
+        one.merge_rows(&row(1, 90, 9));
+        let mut other = PeerTable::default();
+        other.merge_rows(&row(2, 3, 6));
+        let floor = floor(2, [&one, &other].into_iter());
+        assert_eq!(floor.incarnation, 8);
+        assert_eq!((floor.vote.term, floor.vote.node), (10, None));
+        // No peer remembers anything above the floor.
+        let disk = crate::peer::peers::DiskState {
+            incarnation: floor.incarnation,
+            vote: floor.vote,
+            last_log: None,
+        };
+        assert!(
+            !one.rows()
+                .chain(other.rows())
+                .any(|row| row.is_above(&disk))
+        );
+    }
+}

@@ -1,0 +1,397 @@
+//! Connections to the other nodes. Each peer has two, so that snapshots and leaves never delay
+//! heartbeats and votes. Every call has a deadline, because a blocked connection reports no error
+//! by itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
+
+use redlatch_link::identity::{PeerIdentity, Role};
+use redlatch_link::transport::{self, Dialer, Link, TransportError};
+use redlatch_link::world;
+use redlatch_proto::v1;
+use redlatch_types::records::{RosterNode, RosterV1};
+use redlatch_types::{Name, NodeId, OrganismId};
+use tonic::{Request, Response, Status};
+
+use crate::apply::snapshot::PART_BYTES;
+use crate::peer::history::HistoryGuard;
+
+/// A client for one peer.
+pub type Client = redlatch_link::client_type!(v1::peer_client::PeerClient);
+
+/// Most bytes of one message between nodes. It has room for an append of
+/// [`crate::rpc::network::APPEND_BYTES_MAX`] and one more entry of 1 MiB.
+pub const MESSAGE_BYTES_MAX: usize = 8 << 20;
+
+/// Why a peer cannot be called.
+#[derive(Debug, thiserror::Error)]
+pub enum PeerAddressError {
+    /// The configuration names no address for a node of the roster.
+    #[error("no address for node {0}")]
+    Missing(NodeId),
+    /// The address cannot be used.
+    #[error("address of node {node}: {source}")]
+    Unusable {
+        /// The node with this address.
+        node: NodeId,
+        /// The reason.
+        source: TransportError,
+    },
+    /// The node's name in the roster cannot be part of an identity.
+    #[error("the name of node {0} cannot be used in a certificate")]
+    Name(NodeId),
+}
+
+/// Checks the configured addresses of the other nodes in a roster. A node that starts with an empty
+/// store needs all addresses. Later some may be missing.
+///
+/// # Errors
+/// [`PeerAddressError`].
+pub fn check_peers(
+    own_id: NodeId,
+    roster: &RosterV1,
+    addresses: &BTreeMap<String, String>,
+    is_first_start: bool,
+) -> Result<(), PeerAddressError> {
+    for node in roster.nodes.iter().filter(|node| node.node_id != own_id) {
+        let id = node.node_id;
+        match addresses.get(node.name.as_str()) {
+            Some(address) => transport::check_address(address)
+                .map_err(|source| PeerAddressError::Unusable { node: id, source })?,
+            None if is_first_start => return Err(PeerAddressError::Missing(id)),
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+/// Links to the nodes of the roster, and to removed nodes that openraft still uses. Addresses come
+/// from this node's configuration, by name. So no journal entry can redirect a connection.
+#[derive(Debug)]
+pub struct Links {
+    own_id: u64,
+    organism: OrganismId,
+    addresses: BTreeMap<String, String>,
+    dialer: Dialer,
+    peers: RwLock<BTreeMap<u64, PeerLinks>>,
+    sessions: AtomicU64,
+    /// The history of this node's journal. Peers must have the same one.
+    pub(crate) history: HistoryGuard,
+}
+
+/// The time from connecting to a peer until the peer is dropped. A peer that comes back gets a new
+/// session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Session {
+    /// The peer.
+    pub(crate) peer: u64,
+    number: u64,
+}
+
+#[derive(Debug)]
+struct PeerLinks {
+    session: Session,
+    /// The name in the peer's certificate.
+    name: Name,
+    /// For appends, votes, clock readings, heads and read points.
+    control: Link,
+    /// For snapshots and leaves.
+    bulk: Link,
+}
+
+impl Links {
+    /// Prepares connections to all other nodes of the roster. They are opened at the first call.
+    ///
+    /// # Errors
+    /// [`PeerAddressError`] if a node cannot be called.
+    pub(crate) fn new(
+        own_id: u64,
+        organism: OrganismId,
+        roster: &RosterV1,
+        addresses: BTreeMap<String, String>,
+        dialer: Dialer,
+        history: HistoryGuard,
+    ) -> Result<Links, PeerAddressError> {
+        let links = Links {
+            own_id,
+            organism,
+            addresses,
+            dialer,
+            peers: RwLock::default(),
+            sessions: AtomicU64::new(0),
+            history,
+        };
+        for node in roster.nodes.iter().filter(|node| node.node_id.0 != own_id) {
+            let link = links.dial(node)?;
+            links.write().insert(node.node_id.0, link);
+        }
+        Ok(links)
+    }
+
+    /// Adds links to the nodes of a new roster, and drops those that neither the roster nor
+    /// `still_used` names. Returns the new sessions, and why some nodes cannot be called.
+    pub(crate) fn follow(
+        &self,
+        roster: &RosterV1,
+        still_used: &BTreeSet<u64>,
+    ) -> (Vec<Session>, Vec<PeerAddressError>) {
+        let (mut new, mut errors) = (Vec::new(), Vec::new());
+        for node in roster
+            .nodes
+            .iter()
+            .filter(|node| node.node_id.0 != self.own_id)
+        {
+            let id = node.node_id.0;
+            let is_connected = self.read().get(&id).is_some_and(|it| it.name == node.name);
+            if is_connected {
+                continue;
+            }
+            match self.dial(node) {
+                Ok(link) => {
+                    new.push(link.session);
+                    self.write().insert(id, link);
+                }
+                Err(error) => errors.push(error),
+            }
+        }
+        self.write()
+            .retain(|id, _| roster.node(NodeId(*id)).is_some() || still_used.contains(id));
+        (new, errors)
+    }
+
+    /// Clients for every node with a configured address, in the roster or not.
+    pub(crate) fn configured_nodes(&self) -> Vec<(String, Client)> {
+        let dial = |(name, address): (&String, &String)| {
+            let identity = PeerIdentity::new(self.organism, Role::Node, name.as_str()).ok()?;
+            let link = self.dialer.channel(address, &identity).ok()?;
+            Some((name.clone(), client(&link)))
+        };
+        self.addresses.iter().filter_map(dial).collect()
+    }
+
+    fn dial(&self, node: &RosterNode) -> Result<PeerLinks, PeerAddressError> {
+        let id = node.node_id;
+        let address = self.addresses.get(node.name.as_str());
+        let address = address.ok_or(PeerAddressError::Missing(id))?;
+        let identity = PeerIdentity::new(self.organism, Role::Node, node.name.as_str())
+            .map_err(|_| PeerAddressError::Name(id))?;
+        let link = || {
+            let channel = self.dialer.channel(address, &identity);
+            channel.map_err(|source| PeerAddressError::Unusable { node: id, source })
+        };
+        let session = Session {
+            peer: id.0,
+            number: self.sessions.fetch_add(1, Ordering::Relaxed),
+        };
+        Ok(PeerLinks {
+            session,
+            name: node.name.clone(),
+            control: link()?,
+            bulk: link()?,
+        })
+    }
+
+    /// Peers with a link, in ascending order.
+    pub fn peers(&self) -> Vec<u64> {
+        self.read().keys().copied().collect()
+    }
+
+    /// The current sessions.
+    pub(crate) fn sessions(&self) -> Vec<Session> {
+        self.read().values().map(|links| links.session).collect()
+    }
+
+    /// Whether the peer of this session has not been dropped since.
+    pub(crate) fn is_current(&self, session: Session) -> bool {
+        let peers = self.read();
+        let links = peers.get(&session.peer);
+        links.is_some_and(|links| links.session == session)
+    }
+
+    /// Nodes of the roster without a link.
+    pub(crate) fn missing(&self, roster: &RosterV1) -> Vec<NodeId> {
+        let peers = self.read();
+        let others = roster.nodes.iter().map(|node| node.node_id);
+        others
+            .filter(|node| node.0 != self.own_id && !peers.contains_key(&node.0))
+            .collect()
+    }
+
+    /// The name of a peer with a link.
+    pub(crate) fn name(&self, peer: u64) -> Option<Name> {
+        self.read().get(&peer).map(|links| links.name.clone())
+    }
+
+    /// A client for short calls.
+    ///
+    /// # Errors
+    /// `NOT_FOUND` if there is no link to the peer.
+    pub fn control(&self, peer: u64) -> Result<Client, Status> {
+        self.read()
+            .get(&peer)
+            .map(|links| client(&links.control))
+            .ok_or_else(no_link)
+    }
+
+    /// The current session with a peer, and a client for its short calls.
+    ///
+    /// # Errors
+    /// `NOT_FOUND` if there is no link to the peer.
+    pub(crate) fn control_session(&self, peer: u64) -> Result<(Session, Client), Status> {
+        self.read()
+            .get(&peer)
+            .map(|links| (links.session, client(&links.control)))
+            .ok_or_else(no_link)
+    }
+
+    /// A client for long transfers.
+    ///
+    /// # Errors
+    /// `NOT_FOUND` if there is no link to the peer.
+    pub fn bulk(&self, peer: u64) -> Result<Client, Status> {
+        self.read()
+            .get(&peer)
+            .map(|links| client(&links.bulk))
+            .ok_or_else(no_link)
+    }
+
+    /// Makes one call to a peer and waits at most `deadline` for its answer. The peer must have the
+    /// same history of the journal.
+    ///
+    /// # Errors
+    /// The peer's status, `DEADLINE_EXCEEDED`, or `FAILED_PRECONDITION` for another history.
+    pub(crate) async fn call<T, Q, F>(
+        &self,
+        deadline: Duration,
+        message: Q,
+        call: impl FnOnce(Request<Q>) -> F,
+    ) -> Result<T, Status>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let mut request = Request::new(message);
+        self.history.mark(request.metadata_mut());
+        let answer = answer_to(deadline, request, call).await;
+        self.history.check_answer(answer).map(Response::into_inner)
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, PeerLinks>> {
+        // The map changes by whole values, so it stays usable after a panic elsewhere.
+        self.peers.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<u64, PeerLinks>> {
+        self.peers.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn no_link() -> Status {
+    Status::not_found("no link to that node")
+}
+
+fn client(link: &Link) -> Client {
+    const { assert!(PART_BYTES < MESSAGE_BYTES_MAX) };
+    v1::peer_client::PeerClient::with_interceptor(link.channel(), link.interceptor())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+/// Makes one call to a node of any history and waits at most `deadline` for its answer.
+///
+/// # Errors
+/// The peer's status, or `DEADLINE_EXCEEDED`.
+pub(crate) async fn call<T, Q, F>(
+    deadline: Duration,
+    message: Q,
+    call: impl FnOnce(Request<Q>) -> F,
+) -> Result<T, Status>
+where
+    F: Future<Output = Result<Response<T>, Status>>,
+{
+    let answer = answer_to(deadline, Request::new(message), call).await;
+    answer.map(Response::into_inner)
+}
+
+async fn answer_to<T, Q, F>(
+    deadline: Duration,
+    mut request: Request<Q>,
+    call: impl FnOnce(Request<Q>) -> F,
+) -> Result<Response<T>, Status>
+where
+    F: Future<Output = Result<Response<T>, Status>>,
+{
+    // This lets the server stop as well. Only the local deadline is reliable.
+    request.set_timeout(deadline);
+    match world::timeout(deadline, call(request)).await {
+        Ok(answer) => answer,
+        Err(_) => Err(Status::deadline_exceeded("the peer did not answer in time")),
+    }
+}
+
+#[cfg(all(test, madsim))]
+mod tests {
+    use redlatch_link::transport::Credentials;
+    use redlatch_types::records::{PinnedParty, Seat};
+    use redlatch_types::{Digest, PublicKey, RosterEpoch};
+
+    use super::*;
+
+    fn roster(nodes: &[u64]) -> RosterV1 {
+        let key = PublicKey([0; 32]);
+        let node = |id: &u64| RosterNode {
+            node_id: NodeId(*id),
+            name: Name::new(&format!("n{id}")).expect("a name"),
+            seat: Seat::Voter,
+            log_key: key,
+            cosigner_key: key,
+            record_key: key,
+        };
+        let party = PinnedParty {
+            name: Name::new("party").expect("a name"),
+            key,
+            builds_digest: Digest::ZERO,
+            policy_digest: Digest::ZERO,
+            added_builds: Vec::new(),
+            added_policies: Vec::new(),
+        };
+        RosterV1 {
+            roster_epoch: RosterEpoch(1),
+            nodes: nodes.iter().map(node).collect(),
+            verifiers: Vec::new(),
+            sentinel: party.clone(),
+            actuator: party,
+        }
+    }
+
+    #[test]
+    fn a_returning_peer_gets_a_new_session() {
+        let organism = OrganismId(Digest::ZERO);
+        let identity = PeerIdentity::new(organism, Role::Node, "n1").expect("a name");
+        let dialer = Dialer::new(Credentials::simulated(identity));
+        let addresses = (1..=3).map(|id| (format!("n{id}"), format!("10.0.0.{id}:1")));
+        let links = Links::new(
+            1,
+            organism,
+            &roster(&[1, 2, 3]),
+            addresses.collect(),
+            dialer,
+            HistoryGuard::new(0, None),
+        );
+        let links = links.expect("addresses");
+        let first: Vec<Session> = links.sessions();
+        assert!(first.len() == 2 && first.iter().all(|it| links.is_current(*it)));
+        let none = BTreeSet::new();
+        assert_eq!(links.follow(&roster(&[1, 2]), &none).0, []);
+        assert_eq!(
+            [true, false],
+            [links.is_current(first[0]), links.is_current(first[1])]
+        );
+        let (new, errors) = links.follow(&roster(&[1, 2, 3]), &none);
+        assert!(errors.is_empty() && new.len() == 1 && new[0] != first[1]);
+        // The task of the old session ends, even if the peer has a new link.
+        assert!(links.is_current(new[0]) && !links.is_current(first[1]));
+    }
+}

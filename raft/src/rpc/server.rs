@@ -1,0 +1,715 @@
+//! The peer service: this node's answers to every call of `peer.proto`.
+//!
+//! Each method first checks the sender, and then the conditions that openraft would only assert.
+//! `Hello` asks what this node remembers of another node's disk. It is answered even before Raft
+//! runs here. Most other calls need Raft.
+//!
+//! A vote and an acknowledged entry are promises. They are recorded before they are sent, so that
+//! peers notice if this disk later forgets them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::{EntryPayload, LogIdOptionExt, ServerState};
+use redlatch_link::identity::{PeerIdentity, Role};
+use redlatch_link::server_type;
+use redlatch_link::world;
+use redlatch_proto::v1;
+use redlatch_proto::v1::peer_server::{Peer, PeerServer};
+use redlatch_types::command::RawCommand;
+use redlatch_types::limits::COMMAND_BYTES_MAX;
+use redlatch_types::records::{ClockReadingV1, RejoinV1};
+use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Scope, TickNumber};
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::apply::snapshot::{self, SNAPSHOT_BYTES_MAX};
+use crate::engine::Engine;
+use crate::heads::chain;
+use crate::leader::proposal_queues::Class;
+use crate::log::config::{Entry, LogId, Raft, Snapshot, TypeConfig, Vote};
+use crate::log::entry;
+use crate::members::rejoined::DiskCoveredSince;
+use crate::peer::links::MESSAGE_BYTES_MAX;
+use crate::peer::wire;
+use crate::planted::{Bug, Hostile};
+use crate::rpc::append_stream::{self, Stopped};
+use crate::shared::Shared;
+use crate::tasks::exchange;
+
+/// Time limit between two parts of a snapshot.
+const PART_DEADLINE: Duration = Duration::from_secs(10);
+
+/// Pause before the answer to an append of which no entry was accepted. Otherwise the leader would
+/// retry in a tight loop.
+const EMPTY_APPEND_PAUSE: Duration = Duration::from_millis(50);
+
+/// Most bytes of leaves in one answer.
+const LEAVES_BYTES_MAX: usize = 1 << 20;
+
+/// Time limit for journaling a `Rejoin`.
+const REJOIN_DEADLINE: Duration = Duration::from_secs(2);
+
+/// Most links in one answer.
+const LINKS_MAX: usize = 1_024;
+
+/// Answers peers.
+#[derive(Clone, Debug)]
+pub struct PeerService<E> {
+    shared: Arc<Shared<E>>,
+    /// Ends the streams that peers keep open.
+    stopped: Stopped,
+}
+
+impl<E: Engine> PeerService<E> {
+    /// The service of a node, with its limits. `stopped` resolves when the node begins to stop.
+    pub(crate) fn server(
+        shared: Arc<Shared<E>>,
+        stopped: impl Future<Output = ()> + Send + 'static,
+    ) -> server_type!(PeerServer<Self>) {
+        let stopped = stopped.boxed().shared();
+        PeerServer::new(Self { shared, stopped })
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// An answer that names the history of this node's journal.
+    fn answer<T>(&self, message: T) -> Response<T> {
+        let mut answer = Response::new(message);
+        self.shared.links.history.mark(answer.metadata_mut());
+        answer
+    }
+
+    /// Checks one append, passes it to openraft and returns the answer. Each append of a stream is
+    /// checked again, because roster, vote and leader may have changed since the last one.
+    pub(crate) async fn answer_append(
+        &self,
+        caller: &PeerIdentity,
+        message: v1::AppendRequest,
+    ) -> Result<v1::AppendResponse, Status> {
+        let sender = message.sender;
+        self.shared.check_leader_identity(caller, sender)?;
+        let vote = wire::vote_in(message.vote)?;
+        self.check_leader(sender, &vote)?;
+        self.shared.raft_for_leader()?;
+        let prev_log_id = message.previous.map(wire::log_id_in);
+        let entries = entries_in(&message.entries, prev_log_id, &vote)?;
+        // Take the rows before the append, so that its fsync makes them durable.
+        self.shared.merge_rows(message.rows)?;
+        let leader_commit = message.committed.map(wire::log_id_in);
+        let rpc = AppendEntriesRequest {
+            vote,
+            prev_log_id,
+            entries,
+            leader_commit,
+        };
+        let response = self.append_accepted(rpc).await?;
+        let table = self.shared.memory.table();
+        Ok(wire::append_response_out(&response, &table))
+    }
+
+    /// Passes the accepted entries to openraft, and records what it acknowledges.
+    async fn append_accepted(
+        &self,
+        mut rpc: AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendEntriesResponse<u64>, Status> {
+        let (vote, previous) = (rpc.vote, rpc.prev_log_id);
+        let mut accepted_count = self.accepted_count(previous.as_ref(), &rpc.entries)?;
+        if Bug::AnyMembership.planted() {
+            accepted_count = rpc.entries.len();
+        }
+        let is_cut = accepted_count < rpc.entries.len();
+        rpc.entries.truncate(accepted_count);
+        let last_accepted = rpc.entries.last().map(|entry| entry.log_id).or(previous);
+        let response = self
+            .shared
+            .raft()?
+            .append_entries(rpc)
+            .await
+            .map_err(consensus_stopped)?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.shared.last_contact.with_leader();
+        }
+        let acknowledged = match &response {
+            AppendEntriesResponse::Success => last_accepted,
+            AppendEntriesResponse::PartialSuccess(matching) => *matching,
+            AppendEntriesResponse::Conflict => None,
+            AppendEntriesResponse::HigherVote(higher) => {
+                self.shared.memory.promise(higher, None);
+                return Ok(response);
+            }
+        };
+        if let Some(acknowledged) = acknowledged {
+            let log_store = &self.shared.log_store;
+            let synced = log_store.synced(acknowledged.index).await;
+            synced.map_err(storage_failed)?;
+        }
+        self.shared.memory.promise(&vote, acknowledged.as_ref());
+        if response.is_success() && is_cut {
+            if accepted_count == 0 {
+                world::sleep(EMPTY_APPEND_PAUSE).await;
+            }
+            return Ok(AppendEntriesResponse::PartialSuccess(last_accepted));
+        }
+        Ok(response)
+    }
+
+    /// How many of the entries after `previous` may be accepted, before the first membership that
+    /// the roster forbids. Each membership is compared with the one before it in the log. It is not
+    /// compared with this node's latest one, because a new leader may send entries that this node
+    /// already has.
+    fn accepted_count(&self, previous: Option<&LogId>, entries: &[Entry]) -> Result<usize, Status> {
+        let is_membership = |entry: &Entry| matches!(entry.payload, EntryPayload::Membership(_));
+        if !entries.iter().any(is_membership) {
+            return Ok(entries.len());
+        }
+        let (applied, mut before) = self.shared.machine.membership();
+        let is_new_membership =
+            |entry: &Entry| is_membership(entry) && Some(entry.log_id.index) > applied;
+        if !entries.iter().any(is_new_membership) {
+            return Ok(entries.len());
+        }
+        let first_unapplied = applied.map_or(0, |index| index + 1);
+        let unapplied = first_unapplied..previous.map_or(0, |previous| previous.index + 1);
+        let log_store = &self.shared.log_store;
+        if let Some(stored) = log_store.membership_in(unapplied).map_err(storage_failed)? {
+            before = stored;
+        }
+        let seats = self.shared.seats();
+        Ok(seats.accepted_count(&before, applied, entries))
+    }
+
+    /// Checks that the vote is committed and belongs to the sender, and that its term has no other
+    /// leader.
+    fn check_leader(&self, sender: u64, vote: &Vote) -> Result<(), Status> {
+        if !vote.committed || vote.leader_id.voted_for != Some(sender) {
+            return Err(Status::permission_denied("the vote is not the sender's"));
+        }
+        if !self
+            .shared
+            .complaints
+            .accepts_leader(sender, vote.leader_id.term)
+        {
+            return Err(Status::unavailable(
+                "this node has a grievance against its leader",
+            ));
+        }
+        let stored = self.shared.log_store.durable().vote;
+        let other_leader = stored.is_some_and(|stored| {
+            stored.committed
+                && stored.leader_id.term == vote.leader_id.term
+                && stored.leader_id != vote.leader_id
+        });
+        if other_leader {
+            return Err(Status::failed_precondition("this term has another leader"));
+        }
+        Ok(())
+    }
+
+    /// Receives the parts of a snapshot and checks their total length.
+    async fn receive_snapshot(
+        &self,
+        parts: &mut Streaming<v1::SnapshotPart>,
+        length: u64,
+    ) -> Result<Vec<u8>, Status> {
+        if length > SNAPSHOT_BYTES_MAX {
+            return Err(Status::resource_exhausted("the snapshot is too long"));
+        }
+        let mut bytes = Vec::new();
+        loop {
+            let part = next_part(parts).await?;
+            // openraft sends no heartbeat to this node during the transfer.
+            self.shared.last_contact.with_leader();
+            bytes.extend_from_slice(&part.data);
+            if bytes.len() as u64 > length {
+                return Err(Status::invalid_argument(
+                    "the snapshot is longer than its header says",
+                ));
+            }
+            if part.done {
+                break;
+            }
+        }
+        if bytes.len() as u64 != length {
+            return Err(Status::invalid_argument(
+                "the snapshot is shorter than its header says",
+            ));
+        }
+        Ok(bytes)
+    }
+}
+
+async fn next_part(parts: &mut Streaming<v1::SnapshotPart>) -> Result<v1::SnapshotPart, Status> {
+    match world::timeout(PART_DEADLINE, parts.message()).await {
+        Err(_) => Err(Status::deadline_exceeded(
+            "the next part of the snapshot did not arrive in time",
+        )),
+        Ok(part) => part?.ok_or_else(|| Status::invalid_argument("the snapshot ended early")),
+    }
+}
+
+#[tonic::async_trait]
+impl<E: Engine> Peer for PeerService<E> {
+    async fn append(
+        &self,
+        request: Request<v1::AppendRequest>,
+    ) -> Result<Response<v1::AppendResponse>, Status> {
+        self.shared.links.history.check(request.metadata())?;
+        let caller = redlatch_link::transport::caller(&request)?;
+        let answer = self.answer_append(&caller, request.into_inner()).await?;
+        Ok(self.answer(answer))
+    }
+
+    type AppendsStream = append_stream::Answers;
+
+    async fn appends(
+        &self,
+        request: Request<Streaming<v1::AppendRequest>>,
+    ) -> Result<Response<Self::AppendsStream>, Status> {
+        self.shared.links.history.check(request.metadata())?;
+        let answers = append_stream::answers(self.clone(), self.stopped.clone(), request)?;
+        Ok(self.answer(answers))
+    }
+
+    async fn vote(
+        &self,
+        request: Request<v1::VoteRequest>,
+    ) -> Result<Response<v1::VoteResponse>, Status> {
+        let sender = self.shared.sender(&request, request.get_ref().sender)?;
+        let message = request.into_inner();
+        let vote = wire::vote_in(message.vote)?;
+        if vote.committed || vote.leader_id.voted_for != Some(sender) {
+            return Err(Status::permission_denied("the vote is not the sender's"));
+        }
+        if !self.shared.accepts_candidate(sender) {
+            return Err(Status::permission_denied("the sender is not a voter"));
+        }
+        if !self.shared.may_vote() {
+            return Err(Status::failed_precondition("this node has no vote"));
+        }
+        if !self.shared.complaints.accepts_candidate(sender) {
+            return Err(Status::unavailable(
+                "this node has a grievance against the sender",
+            ));
+        }
+        let mut last_log_id = message.last_log_id.map(wire::log_id_in);
+        if Bug::ShortLogElected.planted() {
+            let applied = self.shared.raft()?.metrics().borrow().last_applied;
+            // Before any entry is applied, the candidate's own claim counts. Otherwise no node
+            // would ever lead.
+            last_log_id = last_log_id.max(applied.map(|it| LogId::new(it.leader_id, u64::MAX)));
+        }
+        let rpc = VoteRequest { vote, last_log_id };
+        let mut response = self
+            .shared
+            .raft()?
+            .vote(rpc)
+            .await
+            .map_err(consensus_stopped)?;
+        let same_term = response.vote.leader_id.term == vote.leader_id.term;
+        if same_term && response.last_log_id <= last_log_id && Bug::VoteGivenTwice.planted() {
+            (response.vote, response.vote_granted) = (vote, true);
+        }
+        if response.vote_granted {
+            self.shared.last_contact.with_candidate();
+        }
+        self.shared.memory.promise(&response.vote, None);
+        Ok(self.answer(v1::VoteResponse {
+            vote: Some(wire::vote_out(&response.vote)),
+            granted: response.vote_granted,
+            last_log_id: response.last_log_id.as_ref().map(wire::log_id_out),
+            rows: wire::rows_out(&self.shared.memory.table()),
+        }))
+    }
+
+    async fn snapshot(
+        &self,
+        request: Request<Streaming<v1::SnapshotPart>>,
+    ) -> Result<Response<v1::SnapshotResponse>, Status> {
+        self.shared.links.history.check(request.metadata())?;
+        // The sender's number is in the header, so the full check comes after reading it.
+        let caller = redlatch_link::transport::caller(&request)?;
+        let mut parts = request.into_inner();
+        let header = next_part(&mut parts)
+            .await?
+            .header
+            .ok_or(wire::Malformed("no header"))?;
+        self.shared.check_leader_identity(&caller, header.sender)?;
+        let vote = wire::vote_in(header.vote)?;
+        self.check_leader(header.sender, &vote)?;
+        let raft = self.shared.raft_for_leader()?;
+        let meta = snapshot::meta_in(&header)?;
+        let bytes = self.receive_snapshot(&mut parts, header.length).await?;
+        let _installation = self.shared.last_contact.begin_installation();
+        if meta.last_log_id > self.shared.machine.applied_position().log_id() {
+            self.shared
+                .machine
+                .verify_snapshot(&meta, &bytes)
+                .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        }
+        let snapshot = Snapshot {
+            meta,
+            snapshot: Box::new(bytes),
+        };
+        let response = raft
+            .install_full_snapshot(vote, snapshot)
+            .await
+            .map_err(consensus_stopped)?;
+        self.shared.memory.promise(&response.vote, None);
+        let vote = Some(wire::vote_out(&response.vote));
+        Ok(self.answer(v1::SnapshotResponse { vote }))
+    }
+
+    async fn hello(
+        &self,
+        request: Request<v1::HelloRequest>,
+    ) -> Result<Response<v1::HelloResponse>, Status> {
+        self.shared.sender(&request, request.get_ref().sender)?;
+        if !self.shared.machine.roster_covers_disk() {
+            // This node has also forgotten what it knew of other disks, so its answer proves
+            // nothing.
+            return Err(Status::failed_precondition("this node has lost its disk"));
+        }
+        let (organism_epoch, roster_epoch) = self.shared.epochs();
+        Ok(self.answer(v1::HelloResponse {
+            rows: wire::rows_out(&self.shared.memory.table()),
+            roster_epoch: roster_epoch.0,
+            organism_epoch,
+        }))
+    }
+
+    async fn rejoin(
+        &self,
+        request: Request<v1::RejoinRequest>,
+    ) -> Result<Response<v1::RejoinResponse>, Status> {
+        let sender = self.shared.sender(&request, request.get_ref().sender)?;
+        let index = self
+            .shared
+            .journal_rejoin(sender, request.into_inner().command)
+            .await?;
+        Ok(self.answer(v1::RejoinResponse { index }))
+    }
+
+    async fn chain(
+        &self,
+        request: Request<v1::ChainRequest>,
+    ) -> Result<Response<v1::ChainResponse>, Status> {
+        // Any node of the organism may ask, of any history. A node that is to join is in no roster
+        // yet, and a node of an earlier history learns here that its journal has ended.
+        let caller = redlatch_link::transport::caller(&request)?;
+        if caller.role != Role::Node || caller.organism != self.shared.organism {
+            return Err(Status::permission_denied(
+                "the caller is not a node of this organism",
+            ));
+        }
+        let links = chain::links(self.shared.log_store.engine()).map_err(storage_failed)?;
+        let links = links.iter().map(|link| link.to_string().into_bytes());
+        Ok(self.answer(v1::ChainResponse {
+            links: links.take(LINKS_MAX).collect(),
+        }))
+    }
+
+    async fn reading(
+        &self,
+        request: Request<v1::ReadingRequest>,
+    ) -> Result<Response<v1::ReadingResponse>, Status> {
+        self.shared.sender(&request, request.get_ref().sender)?;
+        self.shared.raft()?;
+        let message = request.get_ref();
+        let previous = TickNumber(message.previous_tick);
+        let envelope = self
+            .shared
+            .clock_reading(RosterEpoch(message.roster_epoch), previous)
+            .ok_or_else(|| {
+                Status::failed_precondition("this node has another roster, or a later tick")
+            })?;
+        Ok(self.answer(v1::ReadingResponse {
+            reading: envelope.to_canonical(),
+        }))
+    }
+
+    async fn heads(
+        &self,
+        request: Request<v1::HeadsRequest>,
+    ) -> Result<Response<v1::HeadsResponse>, Status> {
+        let sender = self.shared.sender(&request, request.get_ref().sender)?;
+        let message = request.into_inner();
+        if message.heads.len() > exchange::HEADS_MAX {
+            return Err(Status::resource_exhausted("too many heads"));
+        }
+        let heads = message
+            .heads
+            .into_iter()
+            .map(wire::head_in)
+            .collect::<Result<Vec<_>, _>>()?;
+        if heads.iter().any(|head| head.node != sender) {
+            return Err(Status::permission_denied("a head is not the sender's"));
+        }
+        let from = heads.first().map_or(u64::MAX, |head| head.size);
+        let last = heads.last().map_or(0, |head| head.size);
+        self.shared.cosigner.receive(heads);
+        if message.awaited {
+            exchange::sign_awaited(&self.shared, last).await;
+        }
+        exchange::witnessed_in(&self.shared, &message.witnessed);
+        let heads = self
+            .shared
+            .cosigner
+            .recent(from)
+            .iter()
+            .map(wire::head_out)
+            .collect();
+        Ok(self.answer(v1::HeadsResponse {
+            heads,
+            witnessed: exchange::witnessed_out(&self.shared),
+        }))
+    }
+
+    async fn leaves(
+        &self,
+        request: Request<v1::LeavesRequest>,
+    ) -> Result<Response<v1::LeavesResponse>, Status> {
+        self.shared.sender(&request, request.get_ref().sender)?;
+        let message = request.get_ref();
+        // Leaves of a gap are not proven yet, so they are not sent.
+        let to = match self.shared.machine.gap() {
+            Some(gap) if message.from < gap.to => gap.from.min(message.to),
+            _ => message.to.min(self.shared.machine.applied_position().size),
+        };
+        let archive = &self.shared.archive;
+        let leaves = archive.leaves(message.from, to, LEAVES_BYTES_MAX);
+        let leaves = leaves.map_err(storage_failed)?;
+        Ok(self.answer(v1::LeavesResponse { leaves }))
+    }
+
+    async fn reds(
+        &self,
+        request: Request<v1::RedsRequest>,
+    ) -> Result<Response<v1::RedsResponse>, Status> {
+        self.shared.sender(&request, request.get_ref().sender)?;
+        let command = request.into_inner().command;
+        if command.len() > COMMAND_BYTES_MAX || !self.shared.forwarded.push(command) {
+            return Err(Status::resource_exhausted("no room for more REDs now"));
+        }
+        Ok(self.answer(v1::RedsResponse {}))
+    }
+
+    async fn grieve(
+        &self,
+        request: Request<v1::GrieveRequest>,
+    ) -> Result<Response<v1::GrieveResponse>, Status> {
+        let sender = self.shared.sender(&request, request.get_ref().sender)?;
+        let message = request.into_inner();
+        self.shared.receive_grievance(sender, &message.grievance)?;
+        if message.evidence.len() <= COMMAND_BYTES_MAX {
+            // If there is no room, the peer sends the evidence again.
+            self.shared.forwarded.push(message.evidence);
+        }
+        Ok(self.answer(v1::GrieveResponse {}))
+    }
+
+    async fn read_point(
+        &self,
+        request: Request<v1::ReadPointRequest>,
+    ) -> Result<Response<v1::ReadPointResponse>, Status> {
+        self.shared.sender(&request, request.get_ref().sender)?;
+        // This node does not count before its peers have let it start, nor after it has rejoined.
+        // It may have forgotten entries.
+        self.shared.raft()?;
+        if !self.shared.machine.counts() || !self.shared.is_disk_confirmed() {
+            return Err(Status::failed_precondition("this node does not count"));
+        }
+        let durable = self.shared.log_store.durable();
+        Ok(self.answer(v1::ReadPointResponse {
+            vote: durable.vote.as_ref().map(wire::vote_out),
+            last_log_id: durable.last.as_ref().map(wire::log_id_out),
+            applied: self
+                .shared
+                .machine
+                .applied_position()
+                .log_id()
+                .as_ref()
+                .map(wire::log_id_out),
+        }))
+    }
+}
+
+impl<E: Engine> Shared<E> {
+    /// openraft, for messages of a leader. A node with a new disk accepts none until its `Rejoin`
+    /// is journaled, because the leader still remembers the log of the lost disk.
+    fn raft_for_leader(&self) -> Result<&Raft, Status> {
+        if self.rejoined.since() == DiskCoveredSince::Unknown {
+            return Err(Status::unavailable(
+                "the `Rejoin` of this node is not journaled yet",
+            ));
+        }
+        if !self.is_disk_confirmed() {
+            return Err(Status::unavailable(
+                "not every node has confirmed the empty disk of this node yet",
+            ));
+        }
+        self.raft()
+    }
+
+    /// Whether this node may vote: it takes part in elections, the roster refers to its current
+    /// disk, and the disk has not lost a vote.
+    pub(crate) fn may_vote(&self) -> bool {
+        self.accepts_candidate(self.own_id)
+            && self.machine.roster_covers_disk()
+            && self.is_disk_confirmed()
+    }
+
+    /// The epochs of organism and roster.
+    fn epochs(&self) -> (u64, RosterEpoch) {
+        let organism = self.machine.read(|state| {
+            let governance = state.authority.governance.as_ref();
+            governance.map_or(1, |governance| governance.organism_epoch)
+        });
+        (organism, self.machine.roster().roster_epoch)
+    }
+
+    /// Journals the `Rejoin` command of `sender`, if this node leads. Returns the entry's index.
+    async fn journal_rejoin(&self, sender: u64, command: Vec<u8>) -> Result<u64, Status> {
+        let raft = self.raft()?;
+        let rejoin = match RawCommand::from_canonical(&command) {
+            Ok(RawCommand::Rejoin(envelope)) => envelope.open::<RejoinV1>().ok(),
+            _ => None,
+        };
+        if rejoin.map(|signed| signed.record().node_id) != Some(NodeId(sender)) {
+            return Err(Status::invalid_argument(
+                "the command is not a `Rejoin` of the sender",
+            ));
+        }
+        let leads = raft.metrics().borrow().state == ServerState::Leader;
+        let queues = self.queues.get().filter(|_| leads);
+        let queues = queues.ok_or_else(|| Status::unavailable("this node does not lead"))?;
+        let mut ticket = queues
+            .admit(Class::Client, command)
+            .map_err(|error| Status::unavailable(error.to_string()))?;
+        let committed = match world::timeout(REJOIN_DEADLINE, ticket.outcome()).await {
+            Ok(outcome) => outcome,
+            Err(_) => Err(ticket.give_up()),
+        };
+        let committed = committed.map_err(|error| Status::unavailable(error.to_string()))?;
+        match committed.outcome.reply {
+            Ok(_) => {
+                // Record the new disk before the sender gets its answer. Until then the sender
+                // accepts no entry. So this leader never takes an answer of the new disk for one of
+                // the old.
+                self.rejoined_nodes.add(sender);
+                Ok(committed.entry.index)
+            }
+            Err(refusal) => Err(Status::failed_precondition(refusal.to_string())),
+        }
+    }
+
+    /// A signed reading of this node's clock. `None` if this node does not count, or if the request
+    /// names another roster or an earlier tick.
+    pub(crate) fn clock_reading(
+        &self,
+        roster_epoch: RosterEpoch,
+        previous_tick: TickNumber,
+    ) -> Option<Envelope> {
+        if !self.machine.counts() {
+            return None;
+        }
+        let (scope, epoch, tick) = self.machine.read(|state| {
+            let governance = state.authority.governance.as_ref()?;
+            let scope = Scope {
+                organism_id: governance.organism_id,
+                organism_epoch: governance.organism_epoch,
+            };
+            Some((
+                scope,
+                governance.roster.roster_epoch,
+                state.authority.clock.tick,
+            ))
+        })?;
+        if epoch != roster_epoch || previous_tick < tick {
+            return None;
+        }
+        let reading = ClockReadingV1 {
+            node_id: NodeId(self.own_id),
+            roster_epoch,
+            previous_tick,
+            clock_ms: Hostile::clock_ms(self.own_id, self.clock.now_ms()),
+        };
+        Some(Envelope::seal(scope, &self.keys.record, &reading))
+    }
+}
+
+/// Decodes entries and checks what openraft asserts: they are consecutive, and none is above the
+/// leader's term.
+fn entries_in(
+    encoded: &[Vec<u8>],
+    previous: Option<LogId>,
+    vote: &Vote,
+) -> Result<Vec<Entry>, Status> {
+    let mut entries = Vec::with_capacity(encoded.len());
+    let mut last = previous;
+    for bytes in encoded {
+        let entry =
+            entry::decode(bytes).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let id = entry.log_id;
+        let follows = id.index == last.next_index() && last.is_none_or(|last| last < id);
+        if !follows || id.leader_id.term > vote.leader_id.term {
+            return Err(Status::invalid_argument(
+                "the entries do not follow each other in one log",
+            ));
+        }
+        last = Some(id);
+        entries.push(entry);
+    }
+    Ok(entries)
+}
+
+fn consensus_stopped(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(format!("consensus has stopped: {error}"))
+}
+
+fn storage_failed(fault: crate::engine::StorageFault) -> Status {
+    Status::unavailable(fault.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::{CommittedLeaderId, EntryPayload};
+
+    use super::*;
+
+    fn id(term: u64, index: u64) -> LogId {
+        LogId::new(CommittedLeaderId::new(term, 0), index)
+    }
+
+    #[test]
+    fn refuses_entries_that_openraft_would_panic_on() {
+        let vote = Vote::new_committed(3, 1);
+        let blank = |term, index| {
+            entry::encode(&Entry {
+                log_id: id(term, index),
+                payload: EntryPayload::Blank,
+            })
+        };
+        let accepts = |entries: &[Vec<u8>], previous| entries_in(entries, previous, &vote).is_ok();
+        assert!(accepts(&[], None));
+        assert!(accepts(&[blank(0, 0), blank(1, 1)], None));
+        assert!(accepts(&[blank(2, 8), blank(3, 9)], Some(id(2, 7))));
+        assert!(
+            !accepts(&[blank(2, 9)], Some(id(2, 7))),
+            "a hole must be refused"
+        );
+        assert!(
+            !accepts(&[blank(1, 8)], Some(id(2, 7))),
+            "an older term must be refused"
+        );
+        assert!(
+            !accepts(&[blank(4, 8)], Some(id(2, 7))),
+            "a term above the leader's must be refused"
+        );
+        assert!(
+            !accepts(&[vec![1, 2, 3]], None),
+            "malformed bytes must be refused"
+        );
+    }
+}

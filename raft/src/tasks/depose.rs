@@ -1,0 +1,295 @@
+//! Watches the leader, and deposes it if it keeps a RED or a clock tick out of the journal. A RED
+//! is a signed order to stop, and it takes effect in the journal when an entry latches it.
+//!
+//! [`crate::leader::grievance`] decides what to do, and this file does it: offers the leader the missing
+//! commands, stops answering it, sends a complaint to the peers, and campaigns. Records and metrics
+//! call a complaint a grievance. The caller says which REDs this node holds. A tick moves state
+//! time, the journal's clock. This file checks by itself whether state time moves.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::ServerState;
+use redlatch_journal::authority::IntentStage;
+use redlatch_journal::{Authority, State};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1;
+use redlatch_types::records::{GrievanceCause, GrievanceV1};
+use redlatch_types::{Canonical, Digest, Envelope, NodeId, Scope};
+use tonic::Status;
+
+use crate::engine::Engine;
+use crate::leader::grievance::{Complaint, Effect, LeaderObservation, LeaderTerm};
+use crate::leader::state_time_monitor::StateTimeMonitor;
+use crate::log::config::Raft;
+use crate::shared::Shared;
+use crate::tasks::propose;
+use crate::tasks::read_point;
+
+pub use crate::leader::state_time_monitor::STATE_TIME_STALL_MAX;
+
+/// How often this node checks the leader.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// Time limit for finding out whether this node is caught up.
+const READ_POINT_DEADLINE: Duration = Duration::from_secs(1);
+/// Time limit for a peer to receive an offer or a complaint.
+const PEER_CALL_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// REDs that this node holds and its journal has not latched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unlatched {
+    /// Digests of the signed REDs.
+    pub reds: BTreeSet<Digest>,
+    /// The command that latches them.
+    pub command: Vec<u8>,
+}
+
+/// Checks the leader until openraft stops. `unlatched` returns the REDs that this node holds and
+/// the given state has not latched.
+pub(crate) async fn watch_leader<E: Engine>(
+    shared: Arc<Shared<E>>,
+    raft: Raft,
+    unlatched: impl Fn(&State) -> Option<Unlatched>,
+) {
+    let mut monitor = LeaderMonitor {
+        shared,
+        raft,
+        unlatched,
+        state_time_monitor: StateTimeMonitor::new(Monotonic::now()),
+        latch_command: None,
+        tick_command: None,
+    };
+    while monitor.raft.metrics().borrow().running_state.is_ok() {
+        monitor.check().await;
+        world::sleep(LEADER_CHECK_INTERVAL).await;
+    }
+}
+
+struct LeaderMonitor<E, H> {
+    shared: Arc<Shared<E>>,
+    raft: Raft,
+    unlatched: H,
+    /// Whether state time moves.
+    state_time_monitor: StateTimeMonitor,
+    /// The command that latches the held REDs.
+    latch_command: Option<Vec<u8>>,
+    /// The tick command that was last offered to the leader.
+    tick_command: Option<Vec<u8>>,
+}
+
+impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
+    async fn check(&mut self) {
+        let mut missing_commands = self.missing_commands();
+        let mut caught_up = false;
+        if !missing_commands.is_empty()
+            && self.leader_term().is_some()
+            && !self.shared.complaints.is_silent()
+        {
+            let reached = read_point::reach(&self.shared, READ_POINT_DEADLINE).await;
+            caught_up = reached.is_ok();
+            // The missing commands may have arrived meanwhile.
+            missing_commands = self.missing_commands();
+        }
+        let observation = LeaderObservation {
+            leader_term: self.leader_term(),
+            missing_commands,
+            log: self.shared.log_end(),
+            caught_up,
+            voters: self.shared.seats().voters,
+        };
+        for effect in self.shared.complaints.check(&observation) {
+            if effect.is_due(self.leader_term()) {
+                self.carry_out(effect).await;
+            }
+        }
+    }
+
+    /// The leader that this node follows, with its term.
+    fn leader_term(&self) -> Option<LeaderTerm> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow();
+        let leader = metrics
+            .current_leader
+            .filter(|_| metrics.state == ServerState::Follower)?;
+        let term = metrics.current_term;
+        Some(LeaderTerm { leader, term })
+    }
+
+    /// The causes for a complaint: REDs that this node holds and the journal has not latched, and
+    /// state time that stands still.
+    fn missing_commands(&mut self) -> BTreeSet<GrievanceCause> {
+        let (now, wall_ms) = (Monotonic::now(), self.shared.clock.now_ms());
+        let (stalled_tick, unlatched) = self.shared.machine.read(|state| {
+            let stalled_tick = self
+                .state_time_monitor
+                .check(now, wall_ms, state.authority.clock);
+            let stalled_tick = stalled_tick.filter(|_| has_deadlines(&state.authority));
+            (stalled_tick, (self.unlatched)(state))
+        });
+        let (reds, latch_command) =
+            unlatched.map_or_else(Default::default, |it| (it.reds, Some(it.command)));
+        self.latch_command = latch_command;
+        let tick = stalled_tick.map(GrievanceCause::TimeKept);
+        reds.into_iter()
+            .map(GrievanceCause::RedKept)
+            .chain(tick)
+            .collect()
+    }
+
+    async fn carry_out(&mut self, effect: Effect) {
+        match effect {
+            Effect::Offer(leader_term, causes) => self.offer(leader_term, causes).await,
+            Effect::StopAnswering(leader_term, cause, until) => {
+                let LeaderTerm { leader, term } = leader_term;
+                tracing::warn!(leader, term, why = %cause, "complaint: this node ignores the leader for a while");
+                self.shared
+                    .complaints
+                    .stop_answering(leader_term, cause, until);
+            }
+            Effect::SendComplaint(leader_term, cause) => self.send_complaint(leader_term, cause),
+            Effect::Campaign(leader_term, cause) => {
+                let LeaderTerm { leader, term } = leader_term;
+                tracing::warn!(leader, term, why = %cause, "a majority complains: deposing the leader");
+                // This is the campaign. `campaign` must not start another one beside it.
+                self.shared.last_contact.with_candidate();
+                self.shared.complaints.allow_campaign();
+                // An error means that openraft has stopped. Another task ends the process then.
+                let _ = self.raft.trigger().elect().await;
+            }
+        }
+    }
+
+    /// Sends the missing commands to the leader.
+    async fn offer(&mut self, leader_term: LeaderTerm, causes: BTreeSet<GrievanceCause>) {
+        let (reds, tick): (BTreeSet<_>, BTreeSet<_>) = causes
+            .into_iter()
+            .partition(|it| matches!(it, GrievanceCause::RedKept(_)));
+        if !tick.is_empty() {
+            self.tick_command = propose::try_collect_tick(&self.shared).await;
+        }
+        for (causes, command) in [(reds, &self.latch_command), (tick, &self.tick_command)] {
+            let Some(command) = command.clone().filter(|_| !causes.is_empty()) else {
+                continue;
+            };
+            if let Err(status) = send_offer(&self.shared, leader_term.leader, command).await {
+                // A failed offer counts as well. Otherwise a leader that refuses all offers could
+                // never be deposed.
+                tracing::debug!(%status, "the leader did not accept the missing command");
+            }
+            self.shared.complaints.offered(leader_term, &causes);
+        }
+    }
+
+    /// Sends the complaint to every peer, without waiting for answers.
+    fn send_complaint(&self, leader_term: LeaderTerm, cause: GrievanceCause) {
+        let evidence = match cause {
+            GrievanceCause::RedKept(_) => &self.latch_command,
+            GrievanceCause::TimeKept(_) => &self.tick_command,
+        };
+        let grievance = self.shared.grievance(leader_term, cause);
+        let (Some(grievance), Some(evidence)) = (grievance, evidence) else {
+            return;
+        };
+        for peer in self.shared.links.peers() {
+            let message = v1::GrieveRequest {
+                sender: self.shared.own_id,
+                grievance: grievance.to_canonical(),
+                evidence: evidence.clone(),
+            };
+            let Ok(mut client) = self.shared.links.control(peer) else {
+                continue;
+            };
+            let shared = Arc::clone(&self.shared);
+            world::spawn(async move {
+                let links = &shared.links;
+                let sent = links.call(PEER_CALL_TIMEOUT, message, |request| async move {
+                    client.grieve(request).await
+                });
+                if let Err(status) = sent.await {
+                    tracing::debug!(peer, %status, "the complaint did not reach a peer");
+                }
+            });
+        }
+    }
+}
+
+async fn send_offer<E: Engine>(
+    shared: &Shared<E>,
+    leader: u64,
+    command: Vec<u8>,
+) -> Result<(), Status> {
+    let links = &shared.links;
+    let mut client = links.control(leader)?;
+    let sender = shared.own_id;
+    let message = v1::RedsRequest { sender, command };
+    let answer = links.call(PEER_CALL_TIMEOUT, message, |request| async move {
+        client.reds(request).await
+    });
+    answer.await.map(|_| ())
+}
+
+/// Whether a prepared transaction, an unspent permission or an open challenge can expire. Only then
+/// does it matter that state time moves.
+pub fn has_deadlines(authority: &Authority) -> bool {
+    let mut intents = authority.unfinished_intents();
+    !authority.challenges.is_empty()
+        || authority.prepared_transactions().next().is_some()
+        || intents.any(|(_, it)| matches!(it.stage, IntentStage::Authorized(_)))
+}
+
+impl<E: Engine> Shared<E> {
+    /// Term and index of the last entry in the log.
+    fn log_end(&self) -> (u64, u64) {
+        let last = self.log_store.durable().last;
+        last.map_or((0, 0), |last| (last.leader_id.term, last.index))
+    }
+
+    /// This node's signed complaint about a leader. `None` before the genesis is applied.
+    fn grievance(&self, leader_term: LeaderTerm, cause: GrievanceCause) -> Option<Envelope> {
+        let scope = self.machine.read(|state| {
+            let governance = state.authority.governance.as_ref()?;
+            Some(Scope {
+                organism_id: governance.organism_id,
+                organism_epoch: governance.organism_epoch,
+            })
+        })?;
+        let (log_term, log_index) = self.log_end();
+        let grievance = GrievanceV1 {
+            node_id: NodeId(self.own_id),
+            leader: NodeId(leader_term.leader),
+            term: leader_term.term,
+            cause,
+            log_term,
+            log_index,
+        };
+        Some(Envelope::seal(scope, &self.keys.record, &grievance))
+    }
+
+    /// Checks and records a peer's complaint about a leader.
+    pub(crate) fn receive_grievance(&self, sender: u64, bytes: &[u8]) -> Result<(), Status> {
+        let invalid = || Status::invalid_argument("the grievance is not a valid one of the sender");
+        let envelope = Envelope::from_canonical(bytes).map_err(|_| invalid())?;
+        let signed = envelope.open::<GrievanceV1>().map_err(|_| invalid())?;
+        let roster = self.machine.roster();
+        let signer = roster.voter_by_record_key(signed.key());
+        let record = signed.record();
+        let is_by_sender = signer.is_some_and(|node| node.node_id == NodeId(sender))
+            && record.node_id == NodeId(sender)
+            && signed.scope().organism_id == self.organism;
+        if !is_by_sender {
+            return Err(invalid());
+        }
+        let complaint = Complaint {
+            leader_term: LeaderTerm {
+                leader: record.leader.0,
+                term: record.term,
+            },
+            cause: record.cause,
+            log: (record.log_term, record.log_index),
+            at: Monotonic::now(),
+        };
+        self.complaints.record_peer_complaint(sender, complaint);
+        Ok(())
+    }
+}

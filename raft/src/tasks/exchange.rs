@@ -1,0 +1,473 @@
+//! Background tasks of a node. They exchange signed tree heads with the peers, store a snapshot
+//! once a majority has signed its head, and fetch the journal leaves that an installed snapshot
+//! skipped.
+//!
+//! Applying entries never waits for these tasks. Each of them runs until the process ends.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::tree::{Frontier, NodeIndex};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1;
+use redlatch_types::event::Event;
+use redlatch_types::note::Note;
+use redlatch_types::receipt::Receipt;
+use redlatch_types::{Canonical, Digest, merkle};
+use tokio::sync::watch;
+use tonic::Status;
+
+use crate::alarm::FatalCause;
+use crate::apply::machine::WitnessProgress;
+use crate::apply::record::Gap;
+use crate::apply::snapshot;
+use crate::archive::{self, Archive};
+use crate::engine::{Durability, Engine, StorageFault, WriteBatch};
+use crate::peer::links::Session;
+use crate::peer::wire;
+use crate::shared::Shared;
+
+/// Most heads in one message.
+pub(crate) const HEADS_MAX: usize = 64;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_millis(300);
+/// Heads are sent again after this time, even without a new one, because the peer may have
+/// restarted.
+const HEADS_REPEAT_INTERVAL: Duration = Duration::from_secs(2);
+const LEAVES_DEADLINE: Duration = Duration::from_secs(10);
+const LEAVES_PER_FETCH: u64 = 4_096;
+
+/// Under load, heads are sent in groups with at least this time between two groups. Each message
+/// costs both nodes more than a whole command. A receipt that waits for a head does not wait for its
+/// group.
+const HEADS_GROUP_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a peer may wait until it has signed an awaited head.
+const AWAITED_HEAD_TIMEOUT: Duration = Duration::from_millis(100);
+/// Pause before an awaited head is requested again. It doubles up to the group interval while no
+/// head gets a majority, because that may last for hours.
+const AWAITED_HEAD_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pauses between the messages to one peer while a receipt waits for a head.
+struct AwaitedPause {
+    /// Size of the highest head with a majority at the last message.
+    cosigned: u64,
+    next: Duration,
+}
+
+impl AwaitedPause {
+    fn new() -> AwaitedPause {
+        AwaitedPause {
+            cosigned: 0,
+            next: AWAITED_HEAD_PAUSE,
+        }
+    }
+
+    /// How long to wait before the next message. `requested` is the size of the head that the last
+    /// message asked for, if it asked for one. `cosigned` is the size of the highest head with a
+    /// majority now. Only a head that is requested again waits. A receipt that was requested during
+    /// the last message leads to the next message at once.
+    fn after(&mut self, requested: Option<u64>, cosigned: u64) -> Duration {
+        if cosigned != self.cosigned {
+            *self = AwaitedPause {
+                cosigned,
+                ..AwaitedPause::new()
+            };
+        }
+        if requested.is_none_or(|size| size <= cosigned) {
+            return Duration::ZERO;
+        }
+        let pause = self.next;
+        self.next = (pause * 2).min(HEADS_GROUP_INTERVAL);
+        pause
+    }
+}
+
+/// Sends this node's signed heads to one peer until the peer leaves the roster. If the peer comes
+/// back, a new task starts.
+pub(crate) async fn offer_heads<E: Engine>(shared: Arc<Shared<E>>, session: Session) {
+    let peer = session.peer;
+    let mut signed = shared.cosigner.watch_signed();
+    let mut own_witnessed = shared.cosigner.watch_own_witnessed();
+    let mut demand = shared.cosigner.watch_head_demand();
+    let cosigned = shared.cosigner.watch_cosigned();
+    let mut awaited_pause = AwaitedPause::new();
+    let mut acknowledged_size = 0;
+    while shared.links.is_current(session) {
+        let latest = *signed.borrow_and_update();
+        own_witnessed.borrow_and_update();
+        let demanded_size = *demand.borrow_and_update();
+        let sent = Monotonic::now();
+        let requested = (demanded_size > *cosigned.borrow()).then_some(demanded_size);
+        if latest > 0 {
+            let from = acknowledged_size + 1;
+            match send_heads(&shared, peer, from, requested.is_some()).await {
+                Ok(()) => acknowledged_size = latest,
+                Err(status) => {
+                    tracing::debug!(peer, %status, "the peer did not accept the heads");
+                    world::sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+            }
+        }
+        let pause = awaited_pause.after(requested, *cosigned.borrow());
+        if shared.cosigner.is_head_awaited() {
+            if !pause.is_zero() {
+                world::sleep(pause).await;
+            }
+            continue;
+        }
+        let group = HEADS_GROUP_INTERVAL.saturating_sub(sent.elapsed());
+        let news = async {
+            tokio::select! {
+                biased;
+                changed = demand.changed() => changed,
+                changed = own_witnessed.changed() => changed,
+                changed = next_group(&mut signed, group) => changed,
+            }
+        };
+        let waited = world::timeout(HEADS_REPEAT_INTERVAL, news).await;
+        if matches!(waited, Ok(Err(_))) {
+            return;
+        }
+    }
+}
+
+/// Waits for a new head, and at least for `pause`.
+async fn next_group(
+    signed: &mut watch::Receiver<u64>,
+    pause: Duration,
+) -> Result<(), watch::error::RecvError> {
+    world::sleep(pause).await;
+    signed.changed().await
+}
+
+/// Waits until this node has signed a head of at least `size`, because a peer's receipt waits for it.
+pub(crate) async fn sign_awaited<E: Engine>(shared: &Shared<E>, size: u64) {
+    let mut signed = shared.cosigner.watch_signed();
+    let reached = signed.wait_for(|signed| *signed >= size);
+    // Without the head the peer asks again.
+    let _ = world::timeout(AWAITED_HEAD_TIMEOUT, reached).await;
+}
+
+/// Sends the heads of at least size `from`, and takes the peer's heads from the answer. If `awaited`
+/// is set, the peer answers after it has signed the newest of them.
+async fn send_heads<E: Engine>(
+    shared: &Shared<E>,
+    peer: u64,
+    from: u64,
+    awaited: bool,
+) -> Result<(), Status> {
+    let mut heads = shared.cosigner.recent(from);
+    // The newest heads prove the most.
+    heads.drain(..heads.len().saturating_sub(HEADS_MAX));
+    let message = v1::HeadsRequest {
+        sender: shared.own_id,
+        heads: heads.iter().map(wire::head_out).collect(),
+        witnessed: witnessed_out(shared),
+        awaited,
+    };
+    let links = &shared.links;
+    let mut client = links.control(peer)?;
+    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move {
+        client.heads(request).await
+    });
+    let answer = answer.await?;
+    let heads = answer.heads.into_iter().take(HEADS_MAX).map(wire::head_in);
+    shared.cosigner.receive(heads.collect::<Result<_, _>>()?);
+    witnessed_in(shared, &answer.witnessed);
+    Ok(())
+}
+
+/// The highest witnessed head, for a peer. Empty if there is none.
+pub(crate) fn witnessed_out<E: Engine>(shared: &Shared<E>) -> String {
+    let head = shared.cosigner.witnessed();
+    head.map_or_else(String::new, |head| head.note.to_string())
+}
+
+/// Takes a peer's witnessed head. Known and invalid heads are ignored.
+pub(crate) fn witnessed_in<E: Engine>(shared: &Shared<E>, text: &str) {
+    if text.is_empty() || text == witnessed_out(shared) {
+        return;
+    }
+    let accepted = Note::parse(text).map(|note| shared.cosigner.receive_witnessed(&note));
+    if !matches!(accepted, Ok(Ok(()))) {
+        tracing::debug!("ignored a peer's invalid witnessed head");
+    }
+}
+
+/// Updates the links of the chain of rosters whenever witnesses have signed a newer head.
+pub(crate) async fn witness_links<E: Engine>(shared: Arc<Shared<E>>) {
+    let mut heads = shared.cosigner.watch_witnessed();
+    let mut progress = WitnessProgress::new(shared.machine.first_roster().clone());
+    loop {
+        heads.borrow_and_update();
+        if let Err(fault) = shared.machine.witness_links(&mut progress).await {
+            return shared.alarm.raise(FatalCause::Storage(fault));
+        }
+        if heads.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Stores the pending snapshot once a majority has cosigned its head. Then tells openraft, which
+/// purges the log up to the snapshot.
+pub(crate) async fn store_snapshots<E: Engine>(shared: Arc<Shared<E>>) {
+    let mut cosigned = shared.cosigner.watch_cosigned();
+    loop {
+        if let Err(fault) = store_chain(&shared).await {
+            return shared.alarm.raise(FatalCause::Storage(fault));
+        }
+        let begun = Monotonic::now();
+        match shared.machine.store_pending_snapshot().await {
+            Err(fault) => return shared.alarm.raise(FatalCause::Storage(fault)),
+            Ok(false) => {}
+            Ok(true) => {
+                log_snapshot(&shared, begun.elapsed());
+                if let Some(raft) = shared.raft.get() {
+                    // Another task notices if openraft has stopped.
+                    let _ = raft.trigger().snapshot().await;
+                }
+            }
+        }
+        let waited = world::timeout(HEADS_REPEAT_INTERVAL, cosigned.changed()).await;
+        if matches!(waited, Ok(Err(_))) {
+            return;
+        }
+    }
+}
+
+/// Logs the size of the stored snapshot, and how long it took to store. `redlatch bench growth`
+/// reads this record.
+fn log_snapshot<E: Engine>(shared: &Shared<E>, elapsed: Duration) {
+    // A fault of the store already stops the process.
+    let bytes = snapshot::stored_length(shared.log_store.engine())
+        .ok()
+        .flatten();
+    let microseconds = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
+    tracing::info!(bytes, microseconds, "stored a snapshot");
+}
+
+/// Stores new links of the chain of rosters. If the nodes that must sign a link are gone, a peer
+/// may have stored the link earlier.
+async fn store_chain<E: Engine>(shared: &Shared<E>) -> Result<(), StorageFault> {
+    shared.machine.store_proven_links().await?;
+    if !shared.cosigner.waits_for_steps() {
+        return Ok(());
+    }
+    for peer in shared.links.peers() {
+        match fetch_chain(shared, peer).await {
+            Err(status) => tracing::debug!(peer, %status, "the peer sent no chain of rosters"),
+            Ok(links) => {
+                shared.machine.store_peer_links(links).await?;
+                if !shared.cosigner.waits_for_steps() {
+                    break;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn fetch_chain<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Vec<Receipt>, Status> {
+    let links = &shared.links;
+    let mut client = links.bulk(peer)?;
+    let message = v1::ChainRequest {
+        sender: shared.own_id,
+    };
+    let answer = links.call(LEAVES_DEADLINE, message, |request| async move {
+        client.chain(request).await
+    });
+    let answer = answer.await?;
+    let parsed = answer.links.iter().map(|link| Receipt::parse(link));
+    parsed
+        .collect::<Result<_, _>>()
+        .map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+/// Fetches missing leaves below an installed snapshot.
+pub(crate) async fn fetch_missing_leaves<E: Engine>(shared: Arc<Shared<E>>) {
+    // Only an installed snapshot leaves a gap.
+    let mut installed_snapshots = shared.machine.watch_installed_snapshots();
+    loop {
+        match shared.machine.gap() {
+            None => {
+                if installed_snapshots.changed().await.is_err() {
+                    return;
+                }
+            }
+            Some(gap) => match fill_gap(&shared, gap).await {
+                Ok(()) => {}
+                Err(FillError::Storage(fault)) => {
+                    return shared.alarm.raise(FatalCause::Storage(fault));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "leaves below the snapshot are still missing");
+                    world::sleep(RETRY_PAUSE).await;
+                }
+            },
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum FillError {
+    #[error(transparent)]
+    Storage(#[from] StorageFault),
+    #[error("no peer sent the leaves: {0}")]
+    Peers(String),
+    #[error("the leaves of a peer do not match the proven root")]
+    OtherTree,
+}
+
+/// Fetches the leaves of `gap` from one peer after another, until they match the proven root. The
+/// leaves are written at once, but the gap on disk is closed only when the root matches.
+async fn fill_gap<E: Engine>(shared: &Shared<E>, gap: Gap) -> Result<(), FillError> {
+    let mut last_error = String::from("this node has no peers");
+    for peer in shared.links.peers() {
+        match fill_gap_from(shared, peer, gap).await {
+            Ok(()) => return Ok(()),
+            Err(FillError::Peers(reason)) => last_error = reason,
+            Err(FillError::OtherTree) => {
+                tracing::error!(peer, "the leaves of a peer do not match the proven root");
+                last_error = FillError::OtherTree.to_string();
+            }
+            Err(fault) => return Err(fault),
+        }
+    }
+    Err(FillError::Peers(last_error))
+}
+
+async fn fill_gap_from<E: Engine>(
+    shared: &Shared<E>,
+    peer: u64,
+    gap: Gap,
+) -> Result<(), FillError> {
+    let engine = shared.log_store.engine();
+    let archive = Archive::new(engine.clone());
+    let mut frontier = frontier_at(&archive, gap.from)?;
+    while frontier.size() < gap.to {
+        let from = frontier.size();
+        let to = gap.to.min(from + LEAVES_PER_FETCH);
+        let leaves = fetch_leaves(shared, peer, from, to)
+            .await
+            .map_err(|status| FillError::Peers(status.to_string()))?;
+        if leaves.is_empty() {
+            return Err(FillError::Peers(String::from(
+                "the peer does not have them either",
+            )));
+        }
+        let batch = leaf_batch(&archive, &mut frontier, leaves)?;
+        engine.write(batch, Durability::Buffered).await?;
+    }
+    let proven = proven_root(shared, gap.to)?;
+    if proven != Some(frontier.root()) {
+        return Err(FillError::OtherTree);
+    }
+    shared.machine.close_gap(gap).await?;
+    // The tree is complete again. Check the heads that could not be compared with it before.
+    shared
+        .cosigner
+        .announce(shared.machine.applied_position().size, None);
+    Ok(())
+}
+
+/// The root of the first `size` leaves. The stored snapshot proves it.
+fn proven_root<E: Engine>(shared: &Shared<E>, size: u64) -> Result<Option<Digest>, StorageFault> {
+    let Some((meta, bytes)) = snapshot::load(shared.log_store.engine())? else {
+        return Ok(None);
+    };
+    let proven = shared.machine.verify_snapshot(&meta, &bytes).ok();
+    Ok(proven
+        .filter(|proven| proven.head.size == size)
+        .map(|proven| proven.head.root))
+}
+
+async fn fetch_leaves<E: Engine>(
+    shared: &Shared<E>,
+    peer: u64,
+    from: u64,
+    to: u64,
+) -> Result<Vec<Vec<u8>>, Status> {
+    let links = &shared.links;
+    let mut client = links.bulk(peer)?;
+    let message = v1::LeavesRequest {
+        sender: shared.own_id,
+        from,
+        to,
+    };
+    let answer = links.call(LEAVES_DEADLINE, message, |request| async move {
+        client.leaves(request).await
+    });
+    let answer = answer.await?;
+    let requested = usize::try_from(to - from).unwrap_or(usize::MAX);
+    if answer.leaves.len() > requested {
+        return Err(Status::invalid_argument(
+            "the peer sent more leaves than requested",
+        ));
+    }
+    Ok(answer.leaves)
+}
+
+/// The frontier of this node's own leaves below `size`.
+fn frontier_at<E: Engine>(archive: &Archive<E>, size: u64) -> Result<Frontier, FillError> {
+    let missing = || StorageFault::Corrupt {
+        what: "journal".into(),
+        detail: format!("a node of the tree of {size} leaves is missing"),
+    };
+    Ok(archive.frontier(size)?.ok_or_else(missing)?)
+}
+
+/// The batch that stores fetched leaves. The index names the last leaf of each key, so an older
+/// leaf never replaces a newer one.
+fn leaf_batch<E: Engine>(
+    archive: &Archive<E>,
+    frontier: &mut Frontier,
+    leaves: Vec<Vec<u8>>,
+) -> Result<WriteBatch, FillError> {
+    let first = frontier.size();
+    let mut nodes: Vec<(NodeIndex, Digest)> = Vec::new();
+    let mut index = BTreeMap::new();
+    for leaf in &leaves {
+        let event = Event::from_canonical(leaf).map_err(|_| FillError::OtherTree)?;
+        let position = frontier.size();
+        for key in IndexKey::of(&event) {
+            let key = key.to_bytes();
+            if archive.find(&key)?.is_none_or(|known| known < position) {
+                index.insert(key, position);
+            }
+        }
+        frontier.append(merkle::leaf_hash(leaf), &mut nodes);
+    }
+    let mut batch = WriteBatch::new();
+    archive::put(&mut batch, first, leaves, &nodes, index);
+    Ok(batch)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_receipt_does_not_wait_for_the_pause_of_an_earlier_one() {
+        let mut pause = AwaitedPause::new();
+        // The message asked for head 7, which now has a majority. A receipt needs head 9 since.
+        assert_eq!(pause.after(Some(7), 7), Duration::ZERO);
+        // No receipt waited when the message left.
+        assert_eq!(pause.after(None, 7), Duration::ZERO);
+        assert_eq!(pause.after(Some(9), 7), AWAITED_HEAD_PAUSE);
+    }
+
+    #[test]
+    fn asks_less_and_less_often_for_a_head_without_a_majority() {
+        let mut pause = AwaitedPause::new();
+        let pauses: Vec<Duration> = (0..6).map(|_| pause.after(Some(9), 7)).collect();
+        let expected = [10, 20, 40, 80, 100, 100].map(Duration::from_millis);
+        assert_eq!(pauses, expected);
+        // A new majority shows that the peers sign again.
+        assert_eq!(pause.after(Some(9), 8), AWAITED_HEAD_PAUSE);
+    }
+}

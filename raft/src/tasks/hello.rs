@@ -1,0 +1,192 @@
+//! Checks this node's disk before Raft starts. The node asks every voter what it remembers of this
+//! disk (`Hello`), until a majority, this node included, has answered. If a peer remembers more
+//! than the disk holds, the disk has lost data. [`crate::peer::peers::judge_hello`] decides that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use redlatch_link::world;
+use redlatch_proto::v1;
+use tonic::Status;
+
+use crate::alarm::FatalCause;
+use crate::engine::Engine;
+use crate::members::membership::Seats;
+use crate::members::rejoined::DiskCoveredSince;
+use crate::peer::floor::{self, PromiseFloor};
+use crate::peer::links::call;
+use crate::peer::peers::{HelloVerdict, PeerRow, PeerTable, judge_hello};
+use crate::peer::wire;
+use crate::shared::Shared;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(800);
+const ROUND_PAUSE: Duration = Duration::from_millis(200);
+/// Pause between two requests for the chain of rosters. A removed node may keep calling for a long
+/// time.
+const ROSTER_REQUEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// A peer remembers more of this node than its disk holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RolledBack {
+    /// The peer.
+    pub(crate) peer: u64,
+    /// The peer's row about this node.
+    pub(crate) row: PeerRow,
+}
+
+/// Asks until a majority has answered. Answers stay valid between rounds, because peers do not
+/// forget. Returns `None` if the disk has lost nothing.
+///
+/// If the configuration allows a return, a node whose disk has lost data may come back. The result
+/// is then a vote and an incarnation above everything that a majority of the other voters
+/// remembers. In this case an empty disk always counts as lost, even if no peer remembers it. So if
+/// most disks are lost, the organism stops and does not start anew. A disk whose damaged log was cut
+/// also counts as lost. The cut needed the same setting, so later boots do not need it again.
+pub(crate) async fn check_own_disk<E: Engine>(
+    shared: &Shared<E>,
+    may_rejoin: bool,
+) -> Result<Option<PromiseFloor>, RolledBack> {
+    let mut voters = shared.seats().voters;
+    let mut answers = BTreeMap::new();
+    // The table that an earlier boot left on this disk counts as this node's answer.
+    answers.insert(shared.own_id, shared.memory.table());
+    let disk = shared.memory.disk();
+    let is_empty = disk.last_log.is_none() && shared.rejoined.since() == DiskCoveredSince::Always;
+    let must_rejoin = shared.rejoined.was_log_cut() || (may_rejoin && is_empty);
+    loop {
+        match judge_hello(shared.own_id, &disk, &answers, &voters) {
+            HelloVerdict::Start if !must_rejoin => return Ok(None),
+            HelloVerdict::Start | HelloVerdict::RolledBack { .. } if may_rejoin || must_rejoin => {
+                if let Some(mut floor) = floor_above_others(shared.own_id, &answers, &voters) {
+                    // The disk may hold a vote that no table has. The floor must not lower it.
+                    floor.vote.term = floor.vote.term.max(disk.vote.term.saturating_add(1));
+                    return Ok(Some(floor));
+                }
+            }
+            HelloVerdict::RolledBack { peer, row } => return Err(RolledBack { peer, row }),
+            HelloVerdict::Start | HelloVerdict::Wait => {}
+        }
+        if !ask_remaining(shared, &mut answers).await {
+            // All nodes that this disk knows may have been removed. The chain of rosters leads to
+            // the current nodes.
+            fetch_rosters(shared).await;
+            let (_, errors) = shared
+                .links
+                .follow(&shared.known_roster(), &BTreeSet::new());
+            for error in errors {
+                tracing::warn!(%error, "this node cannot connect to a node of the roster");
+            }
+            voters = Seats::of(&shared.known_roster()).voters;
+            world::sleep(ROUND_PAUSE).await;
+        }
+    }
+}
+
+/// Checks a disk without a log against every other voter: the empty disk of a production node, or
+/// a restored one. A majority is not enough: if two of three disks were wiped, only the third node
+/// remembers. Until then this node neither votes nor accepts entries, and it cannot begin a journal.
+pub(crate) async fn confirm_empty_disk<E: Engine>(shared: &Shared<E>) {
+    let disk = shared.memory.disk();
+    let mut answers = BTreeMap::new();
+    loop {
+        ask_remaining(shared, &mut answers).await;
+        let voters = shared.seats().voters;
+        let verdict = judge_hello(shared.own_id, &disk, &answers, &voters);
+        if let HelloVerdict::RolledBack { row, .. } = verdict {
+            return shared.alarm.raise(FatalCause::RolledBack(row));
+        }
+        let is_silent = |node: &u64| *node != shared.own_id && !answers.contains_key(node);
+        let silent: BTreeSet<u64> = voters.into_iter().filter(is_silent).collect();
+        shared.set_unconfirmed_by(silent);
+        if shared.is_disk_confirmed() {
+            return;
+        }
+        world::sleep(ROUND_PAUSE).await;
+    }
+}
+
+/// The floor above everything that the other voters remember. `None` until a majority of them has
+/// answered.
+fn floor_above_others(
+    own_id: u64,
+    answers: &BTreeMap<u64, PeerTable>,
+    voters: &BTreeSet<u64>,
+) -> Option<PromiseFloor> {
+    let others = |node: &&u64| **node != own_id && answers.contains_key(node);
+    let answered = voters.iter().filter(others).count();
+    (answered > voters.len() / 2).then(|| floor::floor(own_id, answers.values()))
+}
+
+/// Asks all configured nodes for the chain of rosters, and follows it as far as it is valid.
+async fn fetch_rosters<E: Engine>(shared: &Shared<E>) {
+    for (name, mut client) in shared.links.configured_nodes() {
+        let message = v1::ChainRequest {
+            sender: shared.own_id,
+        };
+        let answer = call(ANSWER_TIMEOUT, message, |request| async move {
+            client.chain(request).await
+        });
+        match answer.await {
+            Err(status) => tracing::debug!(name, %status, "the node sent no chain of rosters"),
+            Ok(answer) => shared.learn_rosters(&answer.links),
+        }
+    }
+}
+
+/// Learns of new leaders. A node that was away does not know a leader that joined meanwhile. When
+/// an unknown leader calls, this task asks for the chain of rosters. It also asks when a peer names
+/// a later history of the journal.
+pub(crate) async fn learn_unknown_leaders<E: Engine>(shared: Arc<Shared<E>>) {
+    loop {
+        tokio::select! {
+            biased;
+            () = shared.unknown_leader.notified() => {}
+            () = shared.links.history.later_history_named() => {}
+        }
+        fetch_rosters(&shared).await;
+        world::sleep(ROSTER_REQUEST_PAUSE).await;
+    }
+}
+
+/// Asks the voters that have not answered yet. Returns whether any of them has answered now.
+async fn ask_remaining<E: Engine>(
+    shared: &Shared<E>,
+    answers: &mut BTreeMap<u64, PeerTable>,
+) -> bool {
+    let unanswered: Vec<u64> = shared
+        .links
+        .peers()
+        .into_iter()
+        .filter(|peer| !answers.contains_key(peer))
+        .collect();
+    let mut calls: FuturesUnordered<_> = unanswered
+        .into_iter()
+        .map(|peer| say_hello(shared, peer).map(move |answer| (peer, answer)))
+        .collect();
+    let before = answers.len();
+    while let Some((peer, answer)) = calls.next().await {
+        match answer {
+            Ok(table) => {
+                answers.insert(peer, table);
+            }
+            Err(status) => tracing::debug!(peer, %status, "no answer to hello"),
+        }
+    }
+    answers.len() > before
+}
+
+async fn say_hello<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<PeerTable, Status> {
+    let links = &shared.links;
+    let mut client = links.control(peer)?;
+    let message = v1::HelloRequest {
+        sender: shared.own_id,
+        incarnation: shared.memory.incarnation(),
+    };
+    let answer = links.call(ANSWER_TIMEOUT, message, |request| async move {
+        client.hello(request).await
+    });
+    Ok(wire::rows_in(answer.await?.rows)?)
+}

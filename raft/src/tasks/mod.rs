@@ -1,0 +1,19 @@
+//! The work of a running node. Each task drives several of the parts in `shared`.
+//!
+//! | module | work |
+//! |---|---|
+//! | `hello`, `rejoin` | check this node's disk, and bring it back after it has lost data |
+//! | `campaign`, `depose` | become the leader, and depose a leader |
+//! | `propose`, `forward` | write commands into the log, and send REDs to the peers |
+//! | `read_point` | confirm that this node's state is current |
+//! | `exchange`, `offload` | exchange heads, store snapshots, fetch leaves and move old ones out |
+
+pub(crate) mod campaign;
+pub mod depose;
+pub(crate) mod exchange;
+pub(crate) mod forward;
+pub(crate) mod hello;
+pub mod offload;
+pub(crate) mod propose;
+pub mod read_point;
+pub(crate) mod rejoin;

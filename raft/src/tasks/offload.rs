@@ -1,0 +1,376 @@
+//! Moves the oldest leaves of the journal out of the store, into a folder of static files. Any web
+//! server can serve this folder, and every leaf in it can be proven.
+//!
+//! ```text
+//!   store ── leaves, hashes ──▶ synced files ──▶ checkpoint: a cosigned head that covers them
+//!     ▲                              │
+//!     └── delete the leaves ◀── read back, and compare with the store's tree
+//! ```
+//!
+//! | crash | what the next pass finds |
+//! |---|---|
+//! | between two files | the earlier checkpoint, whose files are all there; it writes only missing files |
+//! | before the deletion | the leaves in both places; it reads the files back once more |
+//! | during the deletion | all of it or nothing, because it is one write |
+//!
+//! Only leaves below the stored snapshot are moved. So a node starts and takes part in everything,
+//! stops included, even if its folder is missing. Then only reads of old leaves fail.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile};
+use redlatch_journal::tree::NodeIndex;
+use redlatch_link::{exit, world};
+use redlatch_types::checkpoint::Checkpoint;
+use redlatch_types::receipt::Receipt;
+use redlatch_types::{Digest, Envelope};
+use tokio::sync::watch;
+
+use crate::archive::{self, Archive, BUNDLE_LEVEL};
+use crate::engine::{Durability, Engine, StorageFault};
+use crate::heads::CosignedHead;
+use crate::heads::chain;
+use crate::planted::Bug;
+use crate::shared::Shared;
+use crate::tile_folder::{TileFolder, TileFolderError};
+
+/// How often the folder is checked while there is nothing to move.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Moved bundles that one check reads.
+const BUNDLES_PER_CHECK: u64 = 16;
+/// Shortest pause between two passes.
+const PASS_PAUSE: Duration = Duration::from_secs(1);
+/// Pause after a failure.
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+/// Files that are written without a pause. The Raft log may be on the same disk.
+const FILES_PER_STEP: usize = 16;
+const STEP_PAUSE: Duration = Duration::from_millis(50);
+/// Leaves that are deleted from the store at once.
+const LEAVES_PER_MOVE: u64 = 1 << 16;
+
+/// Where a node keeps the oldest leaves.
+#[derive(Clone, Debug)]
+pub struct ArchiveSettings {
+    /// A folder for this node alone.
+    pub folder: PathBuf,
+    /// Number of the newest leaves that always stay in the store.
+    pub keep_leaves: u64,
+}
+
+/// The archive folder as operators see it.
+#[derive(Debug)]
+pub(crate) struct Offload {
+    /// `None` if no folder is configured.
+    pub(crate) settings: Option<ArchiveSettings>,
+    problem: watch::Sender<Option<String>>,
+}
+
+impl Offload {
+    /// The archive of a node with these settings.
+    ///
+    /// # Errors
+    /// Any fault of the store.
+    pub(crate) fn open<E: Engine>(
+        engine: E,
+        settings: Option<ArchiveSettings>,
+    ) -> Result<(Offload, Archive<E>), StorageFault> {
+        let folder = settings.as_ref().map(|it| TileFolder::new(&it.folder));
+        let archive = Archive::with_folder(engine, folder);
+        let moved = archive.moved()?;
+        let is_unset = settings.is_none() && moved > 0;
+        let problem = is_unset.then(|| {
+            format!("the oldest {moved} leaves are in a folder, but `archive.folder` is not set")
+        });
+        let offload = Offload {
+            settings,
+            problem: watch::Sender::new(problem),
+        };
+        Ok((offload, archive))
+    }
+
+    /// Why this node cannot use its folder. `None` if it can, or needs none.
+    pub(crate) fn problem(&self) -> Option<String> {
+        self.problem.borrow().clone()
+    }
+
+    fn report(&self, problem: Option<String>) {
+        self.problem.send_if_modified(|known| {
+            let is_new = *known != problem;
+            if let Some(problem) = problem.as_ref().filter(|_| is_new) {
+                tracing::warn!(problem, "the archive folder cannot be used");
+            }
+            *known = problem;
+            is_new
+        });
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum OffloadError {
+    #[error(transparent)]
+    Storage(#[from] StorageFault),
+    #[error(transparent)]
+    Folder(#[from] TileFolderError),
+    #[error("{} has no journal, but {moved} leaves were moved there: is its volume mounted?", path.display())]
+    Gone { path: PathBuf, moved: u64 },
+    #[error("{} has another journal: name a new folder", path.display())]
+    OtherJournal { path: PathBuf },
+    #[error("this node does not have all leaves yet")]
+    Incomplete,
+}
+
+/// Moves old leaves until the process ends.
+pub(crate) async fn run<E: Engine>(
+    shared: Arc<Shared<E>>,
+    settings: ArchiveSettings,
+    genesis: Envelope,
+) {
+    let copier = Arc::new(Copier {
+        archive: shared.archive.clone(),
+        folder: TileFolder::new(&settings.folder),
+        genesis,
+        history: shared.cosigner.origin().history,
+    });
+    let mut snapshots = shared.machine.watch_snapshot_size();
+    let mut next_check = 0;
+    loop {
+        let snapshot_size = *snapshots.borrow_and_update();
+        let due = snapshot_size.saturating_sub(settings.keep_leaves);
+        let passed = pass(&shared, &copier, (snapshot_size, due), &mut next_check).await;
+        let pause = match passed {
+            Ok(()) => CHECK_INTERVAL,
+            Err(_) => RETRY_PAUSE,
+        };
+        let problem = passed.err().map(|error| exit::chain(&error));
+        shared.offload.report(problem);
+        world::sleep(PASS_PAUSE).await;
+        let waited = world::timeout(pause, snapshots.changed()).await;
+        if matches!(waited, Ok(Err(_))) {
+            return;
+        }
+    }
+}
+
+/// Checks the folder, brings it up to the stored snapshot, and moves the leaves below `due`.
+async fn pass<E: Engine>(
+    shared: &Shared<E>,
+    copier: &Arc<Copier<E>>,
+    (snapshot_size, due): (u64, u64),
+    next_check: &mut u64,
+) -> Result<(), OffloadError> {
+    let applied = shared.machine.applied_position().size;
+    let owner = shared.name.to_string();
+    let covered = step(copier, move |copier| copier.claim(&owner, applied)).await?;
+    let first = *next_check;
+    *next_check = step(copier, move |copier| copier.check_some(first)).await?;
+    let Some(mut covered) = covered else {
+        return Ok(());
+    };
+    if shared.machine.gap().is_some() || shared.cosigner.waits_for_steps() {
+        // The files need every leaf, and the receipt of every change of the roster.
+        return Ok(());
+    }
+    if covered + TILE_WIDTH <= snapshot_size
+        && let Some(head) = newest_head(shared, snapshot_size..=applied)
+    {
+        let size = head.size;
+        copy(shared, copier, covered, head).await?;
+        covered = size;
+    }
+    let due = due.min(covered);
+    move_out(shared, copier, due - due % TILE_WIDTH).await
+}
+
+/// The head of this journal that the files can get: one with witnesses, if its size is in `sizes`.
+fn newest_head<E: Engine>(
+    shared: &Shared<E>,
+    sizes: std::ops::RangeInclusive<u64>,
+) -> Option<CosignedHead> {
+    let heads = [shared.cosigner.witnessed(), shared.cosigner.cosigned()];
+    heads.into_iter().flatten().find(|head| {
+        let own_root = || shared.archive.root_at(head.size).ok().flatten();
+        sizes.contains(&head.size) && own_root() == Some(head.root)
+    })
+}
+
+/// Writes the files that a journal of `head.size` leaves has, and one of `before` leaves lacks.
+async fn copy<E: Engine>(
+    shared: &Shared<E>,
+    copier: &Arc<Copier<E>>,
+    before: u64,
+    head: CosignedHead,
+) -> Result<(), OffloadError> {
+    let bundles = tiles::bundles(before, head.size);
+    let tiles: Vec<Tile> = bundles
+        .chain(tiles::hash_tiles(before, head.size))
+        .collect();
+    for part in tiles.chunks(FILES_PER_STEP) {
+        let part = part.to_vec();
+        let store = move |copier: &Copier<E>| part.into_iter().try_for_each(|it| copier.store(it));
+        step(copier, store).await?;
+        world::sleep(STEP_PAUSE).await;
+    }
+    let mut links = chain::links(shared.log_store.engine())?;
+    links.retain(|link| link.proof.index < head.size);
+    step(copier, move |copier| copier.publish(before, &head, &links)).await
+}
+
+/// Deletes the leaves below `due` from the store, once the folder has them.
+async fn move_out<E: Engine>(
+    shared: &Shared<E>,
+    copier: &Arc<Copier<E>>,
+    due: u64,
+) -> Result<(), OffloadError> {
+    let mut moved = shared.archive.moved()?;
+    while moved < due {
+        let end = due.min(moved + LEAVES_PER_MOVE);
+        for bundle in moved / TILE_WIDTH..end / TILE_WIDTH {
+            step(copier, move |copier| copier.secure(bundle)).await?;
+        }
+        let deletion = archive::move_out(moved, end);
+        let engine = shared.log_store.engine();
+        engine.write(deletion, Durability::Synced).await?;
+        step(copier, move |copier| copier.reclaim(moved, end)).await?;
+        tracing::info!(leaves = end, "the oldest leaves are in the archive folder");
+        moved = end;
+    }
+    Ok(())
+}
+
+/// Runs a part of a pass that waits for the disk. A node that stops waits for one such part at most.
+async fn step<E: Engine, T: Send + 'static>(
+    copier: &Arc<Copier<E>>,
+    work: impl FnOnce(&Copier<E>) -> T + Send + 'static,
+) -> T {
+    let copier = Arc::clone(copier);
+    world::blocking(move || work(&copier)).await
+}
+
+/// Copies leaves from the store to the folder.
+struct Copier<E> {
+    archive: Archive<E>,
+    folder: TileFolder,
+    genesis: Envelope,
+    /// The history of this node's journal.
+    history: u64,
+}
+
+impl<E: Engine> Copier<E> {
+    /// Makes sure that the folder belongs to this node and has this journal. Returns how many leaves
+    /// its checkpoint covers. `None` if this node does not have that many leaves now.
+    fn claim(&self, owner: &str, applied: u64) -> Result<Option<u64>, OffloadError> {
+        let path = || self.folder.path().to_owned();
+        let checkpoint = self.folder.checkpoint()?;
+        let moved = self.archive.moved()?;
+        if checkpoint.is_none() && moved > 0 {
+            // Write nothing: this may be the empty folder below a volume that is not mounted.
+            return Err(OffloadError::Gone {
+                path: path(),
+                moved,
+            });
+        }
+        self.folder.claim(owner)?;
+        let Some(checkpoint) = checkpoint else {
+            return Ok(Some(0));
+        };
+        let other_journal = || OffloadError::OtherJournal { path: path() };
+        let head = Checkpoint::parse(checkpoint.text()).map_err(|_| other_journal())?;
+        if head.size > applied {
+            // A restored node has every leaf that its history keeps. So the folder has lost leaves.
+            let has_lost_leaves = head.origin.history < self.history;
+            return if has_lost_leaves {
+                Err(other_journal())
+            } else {
+                Ok(None)
+            };
+        }
+        match self.archive.root_at(head.size)? {
+            Some(root) if root != head.root => Err(other_journal()),
+            root => Ok(root.map(|_| head.size)),
+        }
+    }
+
+    /// Reads some moved bundles, from number `next` on. Returns the number with which the next check
+    /// begins. So every file is read from time to time.
+    fn check_some(&self, next: u64) -> Result<u64, OffloadError> {
+        let bundles = self.archive.moved()? / TILE_WIDTH;
+        let first = if next < bundles { next } else { 0 };
+        let end = bundles.min(first + BUNDLES_PER_CHECK);
+        for bundle in first..end {
+            self.archive.check_bundle(bundle)?;
+        }
+        Ok(end)
+    }
+
+    /// Writes a file, unless the folder has it.
+    fn store(&self, tile: Tile) -> Result<(), OffloadError> {
+        if let Content::Hashes(row) = tile.content {
+            let hashes = self.hashes(row, tile)?;
+            if !matches!(self.folder.hashes(tile), Ok(found) if found == hashes) {
+                self.folder.store_hashes(tile, &hashes)?;
+            }
+            return Ok(());
+        }
+        let end = tile.first() + tile.width;
+        let leaves = self.archive.leaves(tile.first(), end, usize::MAX)?;
+        if u64::try_from(leaves.len()) != Ok(tile.width) {
+            return Err(OffloadError::Incomplete);
+        }
+        if !matches!(self.folder.leaves(tile), Ok(found) if found == leaves) {
+            self.folder.store_leaves(tile, &leaves)?;
+        }
+        Ok(())
+    }
+
+    fn hashes(&self, row: u8, tile: Tile) -> Result<Vec<Digest>, OffloadError> {
+        let level = row * BUNDLE_LEVEL;
+        let hash = |index| -> Result<Digest, OffloadError> {
+            let hash = self.archive.node_hash(NodeIndex { level, index })?;
+            hash.ok_or(OffloadError::Incomplete)
+        };
+        (tile.first()..tile.first() + tile.width)
+            .map(hash)
+            .collect()
+    }
+
+    /// Publishes a head whose files are all there.
+    fn publish(
+        &self,
+        before: u64,
+        head: &CosignedHead,
+        links: &[Receipt],
+    ) -> Result<(), OffloadError> {
+        self.folder.store_rosters(links)?;
+        self.folder.store_genesis(&self.genesis)?;
+        self.folder.store_checkpoint(&head.note)?;
+        Ok(self.folder.remove_outdated(before, head.size)?)
+    }
+
+    /// Makes sure that the folder has a full bundle. Writes it again if it was lost or damaged.
+    fn secure(&self, index: u64) -> Result<(), OffloadError> {
+        if Bug::MovedUnread.planted() || self.archive.check_bundle(index).is_ok() {
+            return Ok(());
+        }
+        for content in [Content::Leaves, Content::Hashes(0)] {
+            let width = TILE_WIDTH;
+            self.store(Tile {
+                content,
+                index,
+                width,
+            })?;
+        }
+        Ok(self.archive.check_bundle(index)?)
+    }
+
+    fn reclaim(&self, from: u64, to: u64) -> Result<(), OffloadError> {
+        for (family, first, end) in archive::moved_rows(from, to) {
+            self.archive.engine().reclaim(family, &first, &end)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,531 @@
+//! The proposer: the task that writes waiting commands into the Raft log while this node leads.
+//! [`crate::leader::proposal_queues`] has its queues. Between two batches the task also changes openraft's
+//! membership, one step at a time, until it equals the roster of the journal.
+//!
+//! State time is the journal's own clock. A tick is a command that moves it, with clock readings of
+//! a majority. Client commands wait until the last tick is fresh.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use openraft::ServerState;
+use openraft::error::ClientWriteError;
+use redlatch_journal::State;
+use redlatch_link::world;
+use redlatch_proto::v1;
+use redlatch_types::command::RawCommand;
+use redlatch_types::limits::{CLOCK_SKEW_MS_MAX, TICK_AGE_MS_MAX};
+use redlatch_types::records::ClockReadingV1;
+use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Signed, TickNumber};
+use tokio::sync::watch;
+use tonic::Status;
+
+use crate::engine::Engine;
+use crate::leader::proposal_queues::{
+    self, Class, ClientCommands, FreeEntry, Proposal, ProposeError, Queues, WaitingCommand,
+};
+use crate::log::batch::{Batch, BatchContent};
+use crate::log::config::{EntryOutcome, Raft};
+use crate::members::membership::Step;
+use crate::planted::{Bug, Hostile};
+use crate::shared::Shared;
+
+mod change;
+
+const READING_DEADLINE: Duration = Duration::from_millis(500);
+const READING_ATTEMPTS: usize = 4;
+const READING_PAUSE: Duration = Duration::from_millis(100);
+
+/// How often an idle proposer checks whether this node leads, in addition to openraft's
+/// notifications.
+const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Longest time after an entry in which client commands wait for their group.
+const GROUP_TIMEOUT: Duration = Duration::from_millis(8);
+
+/// The commands of one entry.
+struct PreparedBatch {
+    commands: Vec<Proposal>,
+    /// The caller that waits for each command. `None` for commands of the leader itself.
+    callers: Vec<Option<WaitingCommand>>,
+    has_tick: bool,
+}
+
+/// The result of one written entry.
+struct FinishedWrite {
+    callers: Vec<Option<WaitingCommand>>,
+    has_tick: bool,
+    outcome: WriteOutcome,
+}
+
+enum WriteOutcome {
+    Applied(Arc<crate::log::applied::AppliedEntry>),
+    /// No node applies the batch.
+    NotApplied(ProposeError),
+    Indeterminate,
+}
+
+/// Whether batches may be written.
+#[derive(PartialEq, Eq)]
+enum WriteMode {
+    Open,
+    /// A step of the membership waits until the running writes end.
+    Paused,
+}
+
+/// The last tick that this leader has written in its term.
+enum LastTick {
+    WrittenAt(world::Monotonic),
+    /// There is none, or the journal refused it.
+    None,
+}
+
+/// The proposer's task.
+pub(crate) struct Proposer<E> {
+    shared: Arc<Shared<E>>,
+    raft: Raft,
+    queues: Arc<Queues>,
+    genesis: Envelope,
+    /// The term that this node leads. Set once the first entry of the term is applied.
+    term: Option<u64>,
+    last_tick: LastTick,
+    writes: FuturesUnordered<BoxFuture<'static, FinishedWrite>>,
+    /// Clock readings that are being collected for the next tick.
+    tick_collection: Option<BoxFuture<'static, Option<Vec<u8>>>>,
+    /// A finished tick command that waits for its batch.
+    ready_tick: Option<Vec<u8>>,
+    /// A running step of the membership.
+    change: Option<BoxFuture<'static, ()>>,
+    /// Resolves when client commands have waited long enough for their group.
+    group_timeout: Option<BoxFuture<'static, ()>>,
+}
+
+impl<E: Engine> Proposer<E> {
+    pub(crate) fn new(
+        shared: Arc<Shared<E>>,
+        raft: Raft,
+        queues: Arc<Queues>,
+        genesis: Envelope,
+    ) -> Self {
+        Self {
+            shared,
+            raft,
+            queues,
+            genesis,
+            term: None,
+            last_tick: LastTick::None,
+            writes: FuturesUnordered::new(),
+            tick_collection: None,
+            ready_tick: None,
+            change: None,
+            group_timeout: None,
+        }
+    }
+
+    /// Runs until openraft stops.
+    pub(crate) async fn run(mut self) {
+        let mut metrics = self.raft.metrics();
+        let mut applied_positions = self.shared.machine.watch_applied_position();
+        loop {
+            if metrics.borrow_and_update().running_state.is_err() {
+                break;
+            }
+            applied_positions.borrow_and_update();
+            self.update_leadership();
+            if self.follow_roster() == WriteMode::Open {
+                self.write_batches();
+            }
+            let queues = Arc::clone(&self.queues);
+            tokio::select! {
+                biased;
+                Some(written) = self.writes.next() => self.finish_write(written),
+                tick = wait_for(&mut self.tick_collection) => self.receive_tick(tick),
+                () = wait_for(&mut self.change) => self.change = None,
+                () = wait_for(&mut self.group_timeout) => self.give_up_group(),
+                changed = metrics.changed() => if changed.is_err() { break },
+                () = queues.filled.notified() => {}
+                _ = applied_positions.changed(), if self.term.is_none() => {}
+                () = world::sleep(LEADERSHIP_CHECK_INTERVAL) => {}
+            }
+        }
+        self.queues.refuse(
+            &[Class::Red, Class::Safety, Class::Client],
+            ProposeError::Unavailable,
+        );
+        while let Some(written) = self.writes.next().await {
+            self.finish_write(written);
+        }
+    }
+
+    /// Checks whether this node leads. It starts to propose only after the first entry of its term
+    /// is applied. Then its state holds everything that was committed before.
+    fn update_leadership(&mut self) {
+        let (term, leads, leader) = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow();
+            let leads = metrics.state == ServerState::Leader;
+            (metrics.current_term, leads, metrics.current_leader)
+        };
+        let applied = self
+            .shared
+            .machine
+            .applied_position()
+            .entry
+            .is_some_and(|entry| entry.term == term);
+        let led_term = (leads && applied).then_some(term);
+        if led_term != self.term {
+            self.term = led_term;
+            self.last_tick = LastTick::None;
+            self.tick_collection = None;
+            self.ready_tick = None;
+            self.change = None;
+            // In a new term openraft remembers no log of a follower.
+            self.shared.rejoined_nodes.retain(|_| false);
+        }
+        if !leads {
+            let leader = leader
+                .filter(|leader| *leader != self.shared.own_id)
+                .map(NodeId);
+            let all = [Class::Red, Class::Safety, Class::Client];
+            self.queues.refuse(&all, ProposeError::NotLeader { leader });
+        }
+    }
+
+    /// Makes the next step of the membership, if one is due. No batch is written while the step
+    /// waits. So the whole log is applied before the step, and all nodes judge it by the same
+    /// roster.
+    fn follow_roster(&mut self) -> WriteMode {
+        if self.term.is_none() {
+            self.shared.publish_step(None);
+            return WriteMode::Open;
+        }
+        if self.change.is_some() {
+            // During a handover nothing is written, because the next leader must have the whole
+            // log.
+            return match self.shared.step() {
+                Some(Step::HandOver) => WriteMode::Paused,
+                _ => WriteMode::Open,
+            };
+        }
+        let step = change::next_step(&self.shared, &self.raft);
+        self.shared.publish_step(Some(step));
+        if matches!(step, Step::Followed | Step::Await(_)) {
+            return WriteMode::Open;
+        }
+        if !self.writes.is_empty() {
+            return WriteMode::Paused;
+        }
+        let mut change =
+            change::make_step(Arc::clone(&self.shared), self.raft.clone(), step).boxed();
+        // One poll passes the change to openraft. Later writes come after it.
+        if (&mut change).now_or_never().is_none() {
+            self.change = Some(change);
+        }
+        match step {
+            Step::HandOver => WriteMode::Paused,
+            _ => WriteMode::Open,
+        }
+    }
+
+    /// Passes batches to openraft until no more may run or the queues are empty.
+    fn write_batches(&mut self) {
+        let Some(term) = self.term else { return };
+        while let Some(free) = self.queues.free_entry(self.writes.len()) {
+            let bootstrapped = self
+                .shared
+                .machine
+                .read(|state| state.authority.governance.is_some());
+            if !bootstrapped {
+                if self.writes.is_empty() {
+                    let genesis = RawCommand::Bootstrap(self.genesis.clone()).to_canonical();
+                    let batch = PreparedBatch {
+                        commands: vec![genesis.into()],
+                        callers: vec![None],
+                        has_tick: false,
+                    };
+                    self.start_write(term, batch);
+                }
+                return;
+            }
+            let (clients, tick_bytes) = match free {
+                FreeEntry::ForAll => {
+                    let clients = self.client_commands();
+                    (clients, self.ready_tick.as_ref().map_or(0, Vec::len))
+                }
+                FreeEntry::ForRed => (ClientCommands::Wait, 0),
+            };
+            let segments = self.queues.next(clients, tick_bytes);
+            if segments.is_empty() {
+                return;
+            }
+            let has_tick = segments.tick;
+            let tick = if has_tick {
+                self.ready_tick.take()
+            } else {
+                None
+            };
+            let (commands, callers) = segments.ordered(tick);
+            let batch = PreparedBatch {
+                commands,
+                callers,
+                has_tick,
+            };
+            self.start_write(term, batch);
+        }
+    }
+
+    /// Whether client commands may be written now. If not, starts to collect clock readings.
+    fn client_commands(&mut self) -> ClientCommands {
+        let fresh = match self.last_tick {
+            LastTick::WrittenAt(since) => since.elapsed() <= Duration::from_millis(TICK_AGE_MS_MAX),
+            LastTick::None => false,
+        };
+        if fresh || self.ready_tick.is_some() {
+            return ClientCommands::Include;
+        }
+        let is_needed =
+            self.queues.lengths().client > 0 && !Hostile::KeepsTime.applies_to(self.shared.own_id);
+        if self.tick_collection.is_none() && is_needed {
+            self.tick_collection = Some(collect_tick(Arc::clone(&self.shared)).boxed());
+        }
+        ClientCommands::Wait
+    }
+
+    fn give_up_group(&mut self) {
+        self.group_timeout = None;
+        self.queues.give_up_group();
+    }
+
+    /// Takes the collected tick. `None` if no majority gave its clock reading.
+    fn receive_tick(&mut self, tick: Option<Vec<u8>>) {
+        self.tick_collection = None;
+        match tick {
+            Some(tick) => self.ready_tick = Some(tick),
+            // Without the clocks of a majority no client command can be judged. None was proposed.
+            None => self
+                .queues
+                .refuse(&[Class::Client], ProposeError::Unavailable),
+        }
+    }
+
+    fn start_write(&mut self, term: u64, batch: PreparedBatch) {
+        let PreparedBatch {
+            commands,
+            callers,
+            has_tick,
+        } = batch;
+        if has_tick {
+            // Client commands may follow from now on, because entries keep their order.
+            self.last_tick = LastTick::WrittenAt(world::Monotonic::now());
+        }
+        let (commands, admitted) = commands
+            .into_iter()
+            .map(|it| (it.bytes, it.admitted))
+            .unzip();
+        let content = BatchContent {
+            term,
+            leader: self.shared.own_id,
+            commands,
+        };
+        let raft = self.raft.clone();
+        let installed = self.shared.machine.watch_installed_snapshots();
+        let write = async move {
+            let outcome = match Batch::new(&content) {
+                Ok(batch) => write_batch(&raft, batch.with_admitted(admitted), installed).await,
+                Err(_) => WriteOutcome::NotApplied(ProposeError::LimitExceeded),
+            };
+            FinishedWrite {
+                callers,
+                has_tick,
+                outcome,
+            }
+        };
+        self.writes.push(write.boxed());
+    }
+
+    fn finish_write(&mut self, written: FinishedWrite) {
+        let FinishedWrite {
+            callers,
+            has_tick,
+            outcome,
+        } = written;
+        if self.queues.begin_group() {
+            self.group_timeout = Some(world::sleep(GROUP_TIMEOUT).boxed());
+        }
+        let error = match outcome {
+            WriteOutcome::Applied(applied) => {
+                // The tick is the only command of its batch without a caller.
+                let mut results = callers.iter().zip(&applied.outcomes);
+                let own_refused =
+                    results.any(|(caller, outcome)| caller.is_none() && outcome.reply.is_err());
+                if has_tick && own_refused {
+                    self.last_tick = LastTick::None;
+                }
+                // This is the only reference to the outcomes, so nothing is copied.
+                return proposal_queues::answer(callers, Arc::unwrap_or_clone(applied));
+            }
+            WriteOutcome::NotApplied(error) => error,
+            WriteOutcome::Indeterminate => ProposeError::Indeterminate,
+        };
+        if has_tick {
+            self.last_tick = LastTick::None;
+        }
+        for caller in callers.into_iter().flatten() {
+            caller.answer(Err(error));
+        }
+    }
+}
+
+/// Waits for the end of running work. Never resolves if there is none.
+async fn wait_for<T>(running: &mut Option<BoxFuture<'static, T>>) -> T {
+    match running {
+        Some(running) => running.await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Waits until a received snapshot is installed.
+async fn next_snapshot(mut installed: watch::Receiver<u64>) {
+    if Bug::SnapshotForgetsWrites.planted() || installed.changed().await.is_err() {
+        std::future::pending().await
+    }
+}
+
+/// Writes one batch and waits for its outcome. A refusal is certain only if the batch was never
+/// handed to the log. openraft also answers "forward to leader" for an entry that it had written
+/// and another leader has cut off on this node. Other nodes may still commit that entry.
+///
+/// openraft never answers for an entry that a received snapshot has passed. `installed` changes then,
+/// and the outcome is unknown.
+async fn write_batch(raft: &Raft, batch: Batch, installed: watch::Receiver<u64>) -> WriteOutcome {
+    let logged: Arc<AtomicBool> = batch.logged_mark();
+    let uncertain = |error: ProposeError| {
+        if logged.load(Ordering::Acquire) {
+            WriteOutcome::Indeterminate
+        } else {
+            WriteOutcome::NotApplied(error)
+        }
+    };
+    let Ok(answer) = raft.client_write_ff(batch).await else {
+        return uncertain(ProposeError::Unavailable);
+    };
+    let answer = tokio::select! {
+        biased;
+        answer = answer => answer,
+        () = next_snapshot(installed) => return WriteOutcome::Indeterminate,
+    };
+    match answer {
+        Ok(Ok(response)) => match response.data {
+            EntryOutcome::Applied(applied) => WriteOutcome::Applied(applied),
+            // Every node skips this entry.
+            EntryOutcome::Void | EntryOutcome::Empty => {
+                WriteOutcome::NotApplied(ProposeError::Unavailable)
+            }
+        },
+        Ok(Err(error)) => {
+            let leader = match error {
+                ClientWriteError::ForwardToLeader(forward) => forward.leader_id.map(NodeId),
+                ClientWriteError::ChangeMembershipError(_) => None,
+            };
+            uncertain(ProposeError::NotLeader { leader })
+        }
+        Err(_) => uncertain(ProposeError::Unavailable),
+    }
+}
+
+/// Collects clock readings of a majority for a tick command. Tries several times, because a
+/// follower that is one entry behind can sign a moment later. `None` if too few nodes answer.
+async fn collect_tick<E: Engine>(shared: Arc<Shared<E>>) -> Option<Vec<u8>> {
+    for _ in 0..READING_ATTEMPTS {
+        if let Some(tick) = try_collect_tick(&shared).await {
+            return Some(tick);
+        }
+        world::sleep(READING_PAUSE).await;
+    }
+    None
+}
+
+/// A tick command with readings of a majority. If these readings disagree, the tick also gets all
+/// others that arrive. Otherwise one stopped clock could hold state time back.
+pub(crate) async fn try_collect_tick<E: Engine>(shared: &Shared<E>) -> Option<Vec<u8>> {
+    let seats = shared.seats();
+    let (epoch, previous) = shared.machine.read(epoch_and_tick)?;
+    let own_reading = shared.clock_reading(epoch, previous);
+    let own_reading = own_reading.and_then(|it| it.open::<ClockReadingV1>().ok());
+    let mut readings: Vec<Signed<ClockReadingV1>> = own_reading.into_iter().collect();
+    let mut calls: FuturesUnordered<_> = shared
+        .links
+        .peers()
+        .into_iter()
+        .filter(|peer| seats.voters.contains(peer))
+        .map(|peer| fetch_reading(shared, peer, epoch, previous))
+        .collect();
+    let picks_readings = Hostile::HoldsTimeBack.applies_to(shared.own_id);
+    while readings.len() < seats.majority() || !(clocks_agree(&readings) || picks_readings) {
+        match calls.next().await {
+            None if readings.len() < seats.majority() => return None,
+            None => break,
+            Some(Ok(reading)) => readings.push(reading),
+            Some(Err(status)) => tracing::debug!(%status, "no clock reading"),
+        }
+    }
+    let readings = readings.iter().map(|it| it.envelope().clone()).collect();
+    Some(RawCommand::Tick(previous.next(), readings).to_canonical())
+}
+
+/// Whether the readings differ by at most as much as a correct clock may differ from state time.
+fn clocks_agree(readings: &[Signed<ClockReadingV1>]) -> bool {
+    let clocks = || readings.iter().map(|it| it.record().clock_ms);
+    let extremes = clocks().max().zip(clocks().min());
+    extremes.is_none_or(|(latest, earliest)| latest - earliest <= CLOCK_SKEW_MS_MAX)
+}
+
+fn epoch_and_tick(state: &State) -> Option<(RosterEpoch, TickNumber)> {
+    let governance = state.authority.governance.as_ref()?;
+    Some((governance.roster.roster_epoch, state.authority.clock.tick))
+}
+
+async fn fetch_reading<E: Engine>(
+    shared: &Shared<E>,
+    peer: u64,
+    epoch: RosterEpoch,
+    previous: TickNumber,
+) -> Result<Signed<ClockReadingV1>, Status> {
+    let links = &shared.links;
+    let mut client = links.control(peer)?;
+    let message = v1::ReadingRequest {
+        sender: shared.own_id,
+        roster_epoch: epoch.0,
+        previous_tick: previous.0,
+    };
+    let answer = links.call(READING_DEADLINE, message, |request| async move {
+        client.reading(request).await
+    });
+    let answer = answer.await?;
+    let envelope = Envelope::from_canonical(&answer.reading)
+        .map_err(|_| Status::invalid_argument("the clock reading is not canonical"))?;
+    check_reading(shared, peer, previous, &envelope)
+}
+
+/// Checks a reading. An invalid one is left out, because it would make the journal refuse the whole
+/// tick.
+fn check_reading<E: Engine>(
+    shared: &Shared<E>,
+    peer: u64,
+    previous: TickNumber,
+    envelope: &Envelope,
+) -> Result<Signed<ClockReadingV1>, Status> {
+    let invalid = || Status::invalid_argument("the clock reading is not a valid one of this peer");
+    let signed = envelope.open::<ClockReadingV1>().map_err(|_| invalid())?;
+    let roster = shared.machine.roster();
+    let is_valid = roster
+        .voter_by_record_key(signed.key())
+        .is_some_and(|node| node.node_id.0 == peer)
+        && signed.record().node_id.0 == peer
+        && signed.record().previous_tick == previous;
+    if is_valid { Ok(signed) } else { Err(invalid()) }
+}
