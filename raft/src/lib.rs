@@ -23,6 +23,21 @@
 //!                                   +------------------------+
 //! ```
 //!
+//! The modules are grouped by topic. Each imports only from the rows below its own:
+//!
+//! | modules | hold |
+//! |---|---|
+//! | [`node`] | one node: it opens the store and starts everything else |
+//! | `rpc` | Raft's calls to the peers, and the answers to theirs |
+//! | `tasks` | the work of a running node |
+//! | [`shared`], `recovery` | the parts of a running node; the store of a stopped node |
+//! | `apply`, `leader` | the state machine and snapshots; waiting commands and complaints |
+//! | [`alarm`], `start_error` | why a node stops, or does not start |
+//! | `peer` | connections, and what nodes remember of each other's disks |
+//! | [`heads`], `members` | signed tree heads and receipts; voters and learners |
+//! | [`archive`], `log` | the journal's leaves and proofs; the Raft log |
+//! | [`engine`], [`tile_folder`] | the crates `redlatch-store` and `redlatch-tiles` |
+//!
 //! This crate does not decide anything about intents, REDs or receipts. `machine` calls the pure
 //! crate `redlatch-journal` for that. This crate does not know the client API, the drivers or the
 //! diagnostics of a node. It never repairs a failed disk: a storage fault ends the process.
@@ -42,6 +57,7 @@ pub mod planted;
 mod recovery;
 mod rpc;
 pub mod shared;
+mod start_error;
 mod tasks;
 
 pub use apply::{bumps, machine, snapshot};

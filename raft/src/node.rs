@@ -18,8 +18,7 @@ use redlatch_link::setup::signed_genesis;
 use redlatch_link::transport::Dialer;
 use redlatch_link::world;
 use redlatch_proto::v1::peer_server::PeerServer;
-use redlatch_types::note::KeyError;
-use redlatch_types::policy::{PolicyError, RequiredSigners};
+use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{OrganismKind, RosterV1};
 use redlatch_types::{Envelope, Name, NodeId, Refusal, RosterEpoch};
@@ -29,9 +28,11 @@ use crate::alarm::{Alarm, FatalCause};
 use crate::apply::base::Beginning;
 use crate::apply::bumps::BumpCounts;
 use crate::apply::machine::{AppliedPosition, StateMachine};
+use crate::archive::folder::{ArchiveSettings, Offload};
 use crate::engine::{Engine, StorageFault, WriteBatch};
 use crate::heads::cosign::{CosignHold, CosignedHead, Cosigner, Fork, HeadKeys, NodeSigningKeys};
 use crate::leader::forwarded::Forwarded;
+use crate::leader::last_contact::LastContact;
 use crate::leader::leader_complaints::{GrievanceCounts, LeaderComplaints};
 use crate::leader::proposal_queues::{
     Class, Committed, Proposal, ProposeError, ProposerLimits, QueueLengths, Queues,
@@ -41,28 +42,22 @@ use crate::log::log_store::LogStore;
 use crate::members::membership::Step;
 use crate::members::rejoined::RejoinRecord;
 use crate::members::standing::Standing;
-use crate::peer::links::{Links, PeerAddressError};
+use crate::peer::links::Links;
 use crate::peer::memory::PeerMemory;
-use crate::peer::peers::PeerRow;
 use crate::planted::Hostile;
 use crate::rpc::network::Network;
 use crate::rpc::server::PeerService;
 use crate::shared::{RejoinedNodes, Shared, WallClock};
-use crate::tasks::campaign;
-use crate::tasks::campaign::LastContact;
 use crate::tasks::depose::{self, Unlatched};
-use crate::tasks::exchange;
-use crate::tasks::forward;
-use crate::tasks::hello;
-use crate::tasks::offload::{self, ArchiveSettings, Offload};
 use crate::tasks::propose::Proposer;
 use crate::tasks::read_point::{self, ReadPoint, ReadPointError};
-use crate::tasks::rejoin;
+use crate::tasks::{campaign, exchange, forward, hello, offload, rejoin};
 
 mod begin;
 mod leaves;
 
 pub use crate::members::rejoined::cut_log_mark;
+pub use crate::start_error::StartError;
 pub use begin::BeginError;
 
 /// The configuration of a node.
@@ -94,47 +89,6 @@ pub struct RaftNodeConfig<E> {
     pub limits: ProposerLimits,
     /// Where the oldest leaves go. `None`: they stay in the store.
     pub archive: Option<ArchiveSettings>,
-}
-
-/// Why a node does not start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The store cannot be used.
-    #[error("storage: {0}")]
-    Storage(#[from] StorageFault),
-    /// The genesis file is not signed by the root that it names, or is signed for another organism.
-    #[error("the genesis is not signed by the root it names")]
-    Genesis,
-    /// The genesis file's roster is invalid.
-    #[error("the genesis' roster: {0}")]
-    Roster(#[from] PolicyError),
-    /// The roster has another name or other keys under this node's number.
-    #[error("this node's name or one of its keys is not the one in the roster")]
-    WrongKeys,
-    /// A key of the roster cannot verify.
-    #[error("a key in the roster cannot verify signatures: {0}")]
-    RosterKeys(#[from] KeyError),
-    /// A peer cannot be called.
-    #[error(transparent)]
-    PeerAddress(#[from] PeerAddressError),
-    /// The timing contradicts itself.
-    #[error("timing: {0}")]
-    Timing(String),
-    /// A peer remembers more of this node than its disk holds. The node must not vote. It can come
-    /// back only by `Rejoin`, if its configuration allows that.
-    #[error("rolled_back: node {peer} remembers {row}; this disk went back in time or was wiped")]
-    RolledBack {
-        /// The peer.
-        peer: NodeId,
-        /// The peer's row about this node.
-        row: PeerRow,
-    },
-    /// The store was not completely restored from a backup.
-    #[error("the restore of this store was interrupted")]
-    HalfRestored,
-    /// openraft did not start.
-    #[error("consensus: {0}")]
-    Consensus(String),
 }
 
 /// A node that has read its disk and answers `Hello`, but does not run Raft yet.

@@ -19,9 +19,11 @@ use tonic::{Request, Status};
 use crate::alarm::{Alarm, FatalCause};
 use crate::apply::machine::StateMachine;
 use crate::archive::Archive;
+use crate::archive::folder::Offload;
 use crate::engine::Engine;
 use crate::heads::cosign::{Cosigner, NodeSigningKeys};
 use crate::leader::forwarded::Forwarded;
+use crate::leader::last_contact::LastContact;
 use crate::leader::leader_complaints::LeaderComplaints;
 use crate::leader::proposal_queues::Queues;
 use crate::log::config::{Membership, Raft};
@@ -32,8 +34,6 @@ use crate::members::standing::Standing;
 use crate::peer::links::Links;
 use crate::peer::memory::PeerMemory;
 use crate::peer::wire;
-use crate::tasks::campaign::LastContact;
-use crate::tasks::offload::Offload;
 
 /// A wall clock: milliseconds since 1970. It is used only for this node's own readings.
 #[derive(Clone)]

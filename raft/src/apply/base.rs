@@ -24,9 +24,9 @@ use redlatch_types::{Canonical, Digest, Envelope};
 use crate::archive::Archive;
 use crate::engine::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use crate::heads::cosign::{HeadKind, UnsignedHead};
-use crate::node::StartError;
 use crate::peer::history::HistoryGuard;
 use crate::planted::Bug;
+use crate::start_error::StartError;
 
 const SEEDING_KEY: &[u8] = b"seeding";
 const BASE_KEY: &[u8] = b"base";

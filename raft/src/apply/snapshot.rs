@@ -27,11 +27,13 @@ use crate::heads::{CosignedHead, HeadKeys};
 use crate::log::config::{LogId, Snapshot, SnapshotMeta, StoredMembership, Vote};
 use crate::log::entry::{decode_membership, encode_membership};
 use crate::members::membership::Seats;
+use crate::peer::links::MESSAGE_BYTES_MAX;
 use crate::peer::wire;
 use crate::planted::Bug;
 
 /// Most bytes of one part on the wire.
 pub const PART_BYTES: usize = 256 << 10;
+const _: () = assert!(PART_BYTES < MESSAGE_BYTES_MAX);
 /// Most bytes of one part on disk.
 const STORED_PART_BYTES: usize = 1 << 20;
 /// Most bytes of a snapshot. Longer ones are refused before they are received.

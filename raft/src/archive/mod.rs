@@ -12,7 +12,10 @@
 //! everything that it reads from the folder, and proofs of later leaves need no file.
 //!
 //! Apart from that, this module checks nothing. The reader of a proof verifies it against a signed
-//! head. `machine` and `exchange` write these rows as part of their batches.
+//! head. `machine` and `exchange` write these rows as part of their batches. `folder` holds the
+//! settings of the folder.
+
+pub(crate) mod folder;
 
 use redlatch_journal::tiles::{Content, TILE_WIDTH, Tile};
 use redlatch_journal::tree::{self, Frontier, NodeIndex};

@@ -16,7 +16,6 @@ use redlatch_types::records::{RosterNode, RosterV1};
 use redlatch_types::{Name, NodeId, OrganismId};
 use tonic::{Request, Response, Status};
 
-use crate::apply::snapshot::PART_BYTES;
 use crate::peer::history::HistoryGuard;
 
 /// A client for one peer.
@@ -293,7 +292,6 @@ fn no_link() -> Status {
 }
 
 fn client(link: &Link) -> Client {
-    const { assert!(PART_BYTES < MESSAGE_BYTES_MAX) };
     v1::peer_client::PeerClient::with_interceptor(link.channel(), link.interceptor())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX)

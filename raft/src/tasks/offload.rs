@@ -26,7 +26,6 @@ use redlatch_link::{exit, world};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::{Digest, Envelope};
-use tokio::sync::watch;
 
 use crate::archive::{self, Archive, BUNDLE_LEVEL};
 use crate::engine::{Durability, Engine, StorageFault};
@@ -35,6 +34,8 @@ use crate::heads::chain;
 use crate::planted::Bug;
 use crate::shared::Shared;
 use crate::tile_folder::{TileFolder, TileFolderError};
+
+pub use crate::archive::folder::ArchiveSettings;
 
 /// How often the folder is checked while there is nothing to move.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -49,63 +50,6 @@ const FILES_PER_STEP: usize = 16;
 const STEP_PAUSE: Duration = Duration::from_millis(50);
 /// Leaves that are deleted from the store at once.
 const LEAVES_PER_MOVE: u64 = 1 << 16;
-
-/// Where a node keeps the oldest leaves.
-#[derive(Clone, Debug)]
-pub struct ArchiveSettings {
-    /// A folder for this node alone.
-    pub folder: PathBuf,
-    /// Number of the newest leaves that always stay in the store.
-    pub keep_leaves: u64,
-}
-
-/// The archive folder as operators see it.
-#[derive(Debug)]
-pub(crate) struct Offload {
-    /// `None` if no folder is configured.
-    pub(crate) settings: Option<ArchiveSettings>,
-    problem: watch::Sender<Option<String>>,
-}
-
-impl Offload {
-    /// The archive of a node with these settings.
-    ///
-    /// # Errors
-    /// Any fault of the store.
-    pub(crate) fn open<E: Engine>(
-        engine: E,
-        settings: Option<ArchiveSettings>,
-    ) -> Result<(Offload, Archive<E>), StorageFault> {
-        let folder = settings.as_ref().map(|it| TileFolder::new(&it.folder));
-        let archive = Archive::with_folder(engine, folder);
-        let moved = archive.moved()?;
-        let is_unset = settings.is_none() && moved > 0;
-        let problem = is_unset.then(|| {
-            format!("the oldest {moved} leaves are in a folder, but `archive.folder` is not set")
-        });
-        let offload = Offload {
-            settings,
-            problem: watch::Sender::new(problem),
-        };
-        Ok((offload, archive))
-    }
-
-    /// Why this node cannot use its folder. `None` if it can, or needs none.
-    pub(crate) fn problem(&self) -> Option<String> {
-        self.problem.borrow().clone()
-    }
-
-    fn report(&self, problem: Option<String>) {
-        self.problem.send_if_modified(|known| {
-            let is_new = *known != problem;
-            if let Some(problem) = problem.as_ref().filter(|_| is_new) {
-                tracing::warn!(problem, "the archive folder cannot be used");
-            }
-            *known = problem;
-            is_new
-        });
-    }
-}
 
 #[derive(Debug, thiserror::Error)]
 enum OffloadError {

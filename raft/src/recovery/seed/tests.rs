@@ -6,8 +6,8 @@ use redlatch_journal::tiles::TILE_WIDTH;
 use super::*;
 use crate::apply::base::Beginning;
 use crate::engine::{FailedWrite, SimDisk};
-use crate::node::StartError;
 use crate::planted::Bug;
+use crate::start_error::StartError;
 use redlatch_kit::{MAIN, NO_COMMIT, World, development_genesis, recovery_act};
 
 /// Restores a disk from the leaves of `world`. Each leaf is written alone.
