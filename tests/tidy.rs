@@ -4,6 +4,7 @@
 //!   files of the checkout ──source──▶ lines: raw text, code alone, test or production
 //!                                        │
 //!   crates     dependencies, pure crates, refused packages, lints      (from Cargo's output)
+//!   topics     the top-level modules of a crate import each other in no circle
 //!   compiler   the groups of RocksDB's files contain each file once
 //!   sources    opening comments, words banned in cores, one signature check, nonces
 //!   leftovers  unfinished notes and paths of one machine
@@ -62,6 +63,8 @@ mod source;
 mod sources;
 #[path = "tidy/system_calls.rs"]
 mod system_calls;
+#[path = "tidy/topics.rs"]
+mod topics;
 #[path = "tidy/units.rs"]
 mod units;
 #[path = "tidy/yaml.rs"]
