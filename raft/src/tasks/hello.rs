@@ -15,10 +15,10 @@ use tonic::Status;
 use crate::alarm::FatalCause;
 use crate::engine::Engine;
 use crate::members::membership::Seats;
-use crate::members::rejoined::DiskCoveredSince;
+use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
 use crate::peer::floor::{self, PromiseFloor};
 use crate::peer::links::call;
-use crate::peer::peers::{HelloVerdict, PeerRow, PeerTable, judge_hello};
+use crate::peer::peers::{DiskState, HelloVerdict, PeerRow, PeerTable, judge_hello};
 use crate::peer::wire;
 use crate::shared::Shared;
 
@@ -35,6 +35,52 @@ pub(crate) struct RolledBack {
     pub(crate) peer: u64,
     /// The peer's row about this node.
     pub(crate) row: PeerRow,
+}
+
+/// The decision of [`check_own_disk`], without its calls.
+struct DiskCheck {
+    own_id: u64,
+    disk: DiskState,
+    may_rejoin: bool,
+    /// Whether the disk counts as lost, even if no peer remembers more than it holds.
+    must_rejoin: bool,
+}
+
+impl DiskCheck {
+    fn new<E: Engine>(
+        own_id: u64,
+        disk: DiskState,
+        rejoined: &RejoinRecord<E>,
+        may_rejoin: bool,
+    ) -> DiskCheck {
+        let is_empty = disk.last_log.is_none() && rejoined.since() == DiskCoveredSince::Always;
+        DiskCheck {
+            own_id,
+            disk,
+            may_rejoin,
+            must_rejoin: rejoined.was_log_cut() || (may_rejoin && is_empty),
+        }
+    }
+
+    /// The result of [`check_own_disk`]. `None` while more voters have to answer.
+    fn judge(
+        &self,
+        answers: &BTreeMap<u64, PeerTable>,
+        voters: &BTreeSet<u64>,
+    ) -> Option<Result<Option<PromiseFloor>, RolledBack>> {
+        let rejoins = self.may_rejoin || self.must_rejoin;
+        match judge_hello(self.own_id, &self.disk, answers, voters) {
+            HelloVerdict::Start if !self.must_rejoin => Some(Ok(None)),
+            HelloVerdict::Start | HelloVerdict::RolledBack { .. } if rejoins => {
+                let mut floor = floor_above_others(self.own_id, answers, voters)?;
+                // The disk may hold a vote that no table has. The floor must not lower it.
+                floor.vote.term = floor.vote.term.max(self.disk.vote.term.saturating_add(1));
+                Some(Ok(Some(floor)))
+            }
+            HelloVerdict::RolledBack { peer, row } => Some(Err(RolledBack { peer, row })),
+            HelloVerdict::Start | HelloVerdict::Wait => None,
+        }
+    }
 }
 
 /// Asks until a majority has answered. Answers stay valid between rounds, because peers do not
@@ -54,20 +100,10 @@ pub(crate) async fn check_own_disk<E: Engine>(
     // The table that an earlier boot left on this disk counts as this node's answer.
     answers.insert(shared.own_id, shared.memory.table());
     let disk = shared.memory.disk();
-    let is_empty = disk.last_log.is_none() && shared.rejoined.since() == DiskCoveredSince::Always;
-    let must_rejoin = shared.rejoined.was_log_cut() || (may_rejoin && is_empty);
+    let check = DiskCheck::new(shared.own_id, disk, &shared.rejoined, may_rejoin);
     loop {
-        match judge_hello(shared.own_id, &disk, &answers, &voters) {
-            HelloVerdict::Start if !must_rejoin => return Ok(None),
-            HelloVerdict::Start | HelloVerdict::RolledBack { .. } if may_rejoin || must_rejoin => {
-                if let Some(mut floor) = floor_above_others(shared.own_id, &answers, &voters) {
-                    // The disk may hold a vote that no table has. The floor must not lower it.
-                    floor.vote.term = floor.vote.term.max(disk.vote.term.saturating_add(1));
-                    return Ok(Some(floor));
-                }
-            }
-            HelloVerdict::RolledBack { peer, row } => return Err(RolledBack { peer, row }),
-            HelloVerdict::Start | HelloVerdict::Wait => {}
+        if let Some(outcome) = check.judge(&answers, &voters) {
+            return outcome;
         }
         if !ask_remaining(shared, &mut answers).await {
             // All nodes that this disk knows may have been removed. The chain of rosters leads to
@@ -189,4 +225,75 @@ async fn say_hello<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<PeerTable
         client.hello(request).await
     });
     Ok(wire::rows_in(answer.await?.rows)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::executor::block_on;
+
+    use super::*;
+    use crate::engine::{Durability, SimDisk, WriteBatch};
+    use crate::members::rejoined::cut_log_mark;
+    use crate::peer::peers::{LogMark, VoteMark};
+
+    /// The term of the vote on the disk of node 1.
+    const TERM: u64 = 7;
+    const LOG: Option<LogMark> = Some(LogMark { term: 7, index: 40 });
+
+    /// The check of node 1, whose store holds `stored`.
+    fn check(stored: WriteBatch, last_log: Option<LogMark>, may_rejoin: bool) -> DiskCheck {
+        let engine = SimDisk::new().open().expect("opens");
+        block_on(engine.write(stored, Durability::Buffered)).expect("writes");
+        let disk = DiskState {
+            incarnation: 3,
+            vote: VoteMark {
+                term: TERM,
+                node: Some(2),
+                committed: true,
+            },
+            last_log,
+        };
+        let rejoined = RejoinRecord::open(engine).expect("opens");
+        DiskCheck::new(1, disk, &rejoined, may_rejoin)
+    }
+
+    /// Judges the answers of these nodes, of three voters. They remember nothing of node 1. Returns
+    /// `None` if the node waits, and otherwise the term of its floor.
+    fn floor_term(check: &DiskCheck, answered: &[u64]) -> Option<Option<u64>> {
+        let answers = answered.iter().map(|node| (*node, PeerTable::default()));
+        let outcome = check.judge(&answers.collect(), &BTreeSet::from([1, 2, 3]))?;
+        let floor = outcome.expect("no peer remembers more than the disk holds");
+        Some(floor.map(|floor| floor.vote.term))
+    }
+
+    #[test]
+    fn an_intact_disk_starts_without_a_floor_once_a_majority_has_answered() {
+        for may_rejoin in [false, true] {
+            let check = check(WriteBatch::new(), LOG, may_rejoin);
+            assert_eq!(floor_term(&check, &[1]), None);
+            assert_eq!(floor_term(&check, &[1, 2]), Some(None));
+        }
+    }
+
+    #[test]
+    fn a_cut_log_raises_the_vote_even_if_no_peer_remembers_more() {
+        for may_rejoin in [false, true] {
+            let check = check(cut_log_mark(), LOG, may_rejoin);
+            assert_eq!(
+                floor_term(&check, &[1, 2]),
+                None,
+                "its own answer does not count"
+            );
+            assert_eq!(floor_term(&check, &[1, 2, 3]), Some(Some(TERM + 1)));
+        }
+    }
+
+    #[test]
+    fn an_empty_disk_counts_as_lost_only_if_the_node_may_rejoin() {
+        let returning = check(WriteBatch::new(), None, true);
+        assert_eq!(floor_term(&returning, &[1, 2]), None);
+        assert_eq!(floor_term(&returning, &[1, 2, 3]), Some(Some(TERM + 1)));
+        let new = check(WriteBatch::new(), None, false);
+        assert_eq!(floor_term(&new, &[1, 2]), Some(None));
+    }
 }
