@@ -82,10 +82,22 @@ impl ProcessError for LogsError {
 /// # Errors
 /// [`LogsError::Filter`].
 pub fn filter(logs: &Logs) -> Result<EnvFilter, LogsError> {
-    EnvFilter::try_new(&logs.filter).map_err(|source| LogsError::Filter {
+    EnvFilter::try_new(with_moved_modules(&logs.filter)).map_err(|source| LogsError::Filter {
         filter: logs.filter.clone(),
         source,
     })
+}
+
+/// Repeats each directive for `redlatch_link` for the two crates whose modules it re-exports. A record's target names
+/// the crate that defines the module. The written directives come last, so that they win.
+fn with_moved_modules(filter: &str) -> String {
+    let tails = filter
+        .split(',')
+        .filter_map(|it| it.strip_prefix("redlatch_link"));
+    let added: String = tails
+        .flat_map(|tail| ["base", "service"].map(|name| format!("redlatch_{name}{tail},")))
+        .collect();
+    added + filter
 }
 
 /// Installs the log subscriber of the process. Works only once.
@@ -112,6 +124,24 @@ pub fn install(logs: &Logs) -> Result<(), LogsError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_filter_for_redlatch_link_also_selects_the_moved_modules() {
+        let logs = Logs {
+            filter: "warn,redlatch_link=debug,redlatch_service=error".into(),
+            ..Logs::default()
+        };
+        let parsed = filter(&logs).expect("a filter").to_string();
+        let mut directives: Vec<&str> = parsed.split(',').collect();
+        directives.sort_unstable();
+        let expected = [
+            "redlatch_base=debug",
+            "redlatch_link=debug",
+            "redlatch_service=error",
+            "warn",
+        ];
+        assert_eq!(directives, expected);
+    }
 
     #[test]
     fn a_bad_filter_is_a_usage_error_that_names_it() {
