@@ -10,6 +10,8 @@ use std::sync::OnceLock;
 
 use sha2::{Digest, Sha256};
 
+use crate::platform;
+
 const CHUNK_BYTES: usize = 1 << 16;
 
 /// SHA-256 of the running executable in lower-case hex, or `unknown` if the executable cannot be read.
@@ -17,9 +19,10 @@ const CHUNK_BYTES: usize = 1 << 16;
 /// Computed on first use.
 pub fn build_id() -> &'static str {
     static ID: OnceLock<String> = OnceLock::new();
-    // /proc leads to the bytes that run, even after a newer build has replaced the file.
     ID.get_or_init(|| {
-        build_id_of(Path::new("/proc/self/exe")).unwrap_or_else(|_| "unknown".to_owned())
+        platform::running_executable()
+            .and_then(|path| build_id_of(&path))
+            .unwrap_or_else(|_| "unknown".to_owned())
     })
 }
 

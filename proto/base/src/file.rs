@@ -21,6 +21,7 @@ use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use crate::exit::{ExitCode, ProcessError};
+use crate::platform;
 use crate::waiting::{WaitNotice, waiting_for};
 
 pub use credentials::{CREDENTIALS, credentials};
@@ -224,7 +225,7 @@ fn find(path: &Path) -> Result<(PathBuf, Option<Metadata>), FileError> {
     Ok((end_of_links(path)?, found))
 }
 
-/// Follows links to a name that is not a link. Stops at an open descriptor (`/proc/self/fd/1`), because its file may
+/// Follows links to a name that is not a link. Stops at an open descriptor (`/dev/fd/1`), because its file may
 /// have no name any more.
 fn end_of_links(path: &Path) -> Result<PathBuf, FileError> {
     let canonical = |path: &Path| match path.canonicalize() {
@@ -240,7 +241,7 @@ fn end_of_links(path: &Path) -> Result<PathBuf, FileError> {
         };
         let folder = canonical(folder_of(&path))?;
         let candidate = folder.join(name);
-        if folder.starts_with("/proc") {
+        if folder.starts_with(platform::VIRTUAL_FILES) {
             return Ok(candidate);
         }
         match fs::read_link(&candidate) {

@@ -25,6 +25,7 @@ pub mod file;
 pub mod flaw;
 pub mod identity;
 pub mod keys;
+pub mod platform;
 #[cfg(not(madsim))]
 pub mod private_memory;
 pub mod setup;

@@ -26,7 +26,7 @@ pub mod prefix;
 pub use redlatch_base::private_memory;
 pub use redlatch_base::{
     PeerIdentity, Role, build_id, certificate, client_type, config, exit, file, flaw, identity,
-    keys, server_type, setup, text, transport, validity, waiting, world,
+    keys, platform, server_type, setup, text, transport, validity, waiting, world,
 };
 #[cfg(all(feature = "service", not(madsim)))]
 pub use redlatch_service::shell;

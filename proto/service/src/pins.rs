@@ -2,7 +2,7 @@
 //! and the policy by which it decides. The roster pins the last two, so only an approved process can take its role.
 //!
 //! ```text
-//!   /proc/self/exe ── SHA-256 ─▶ on the list? ◀── builds.txt ── SHA-256 ─▶ pinned by the roster?
+//!   the executable ── SHA-256 ─▶ on the list? ◀── builds.txt ── SHA-256 ─▶ pinned by the roster?
 //!   the configuration's sections with rules ── SHA-256 ──────────────────▶ pinned by the roster?
 //! ```
 //!

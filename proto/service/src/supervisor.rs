@@ -4,11 +4,10 @@
 //! while its supervisor is unreachable, so callers may ignore errors.
 
 use std::io;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
-use redlatch_base::world;
+use redlatch_base::{platform, world};
 
 pub use redlatch_base::file::credentials;
 
@@ -47,7 +46,7 @@ pub fn notify(word: Notification) -> io::Result<()> {
 /// Sends to `socket`: a path, or `@` and the name of an abstract socket.
 fn send_to(socket: &str, word: Notification) -> io::Result<()> {
     let address = match socket.strip_prefix('@') {
-        Some(name) => SocketAddr::from_abstract_name(name)?,
+        Some(name) => platform::abstract_socket(name)?,
         None => SocketAddr::from_pathname(socket)?,
     };
     UnixDatagram::unbound()?

@@ -13,6 +13,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use super::{Access, FileError, create_file, find, replace_file};
+use crate::platform;
 
 /// A destination. [`Destination::of`] only inspects the path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +39,7 @@ impl Destination {
             return Ok(Destination::StandardOutput);
         }
         let (end, found) = find(path)?;
-        let descriptors = fs::canonicalize("/proc/self/fd").ok();
+        let descriptors = fs::canonicalize(platform::OWN_DESCRIPTORS).ok();
         if end.parent() == descriptors.as_deref() {
             return Ok(match end.file_name().and_then(|name| name.to_str()) {
                 Some("1") => Destination::StandardOutput,
@@ -50,7 +51,7 @@ impl Destination {
             Some(found) if found.is_dir() => Err(FileError::NotRegular {
                 path: path.to_owned(),
             }),
-            Some(found) if !found.is_file() || end.starts_with("/proc") => {
+            Some(found) if !found.is_file() || end.starts_with(platform::VIRTUAL_FILES) => {
                 Ok(Destination::Stream(end))
             }
             _ => Ok(Destination::File(end)),
@@ -171,7 +172,8 @@ mod tests {
         symlink("later", &link).expect("the link must be created");
         let found = Destination::of(&link).expect("it must be free");
         assert_eq!(found, Destination::File(target));
-        for name in ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"] {
+        let own = format!("{}/1", platform::OWN_DESCRIPTORS);
+        for name in ["-", "/dev/stdout", "/dev/fd/1", &own] {
             let found = Destination::of(Path::new(name)).expect(name);
             assert_eq!(found, Destination::StandardOutput, "{name}");
         }

@@ -1,0 +1,59 @@
+//! Everything that differs between Linux and macOS. No other module of a crate that laptops build may name a system.
+//!
+//! Services run only on Linux. The macOS side is type-checked by `deploy/macos.sh`, and has not run on a Mac.
+//! Where macOS cannot answer a question, the function fails or returns `None`.
+
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(all(any(target_os = "macos", test), not(madsim)))]
+mod lsof;
+#[cfg(target_os = "macos")]
+mod macos;
+#[cfg(all(target_os = "linux", not(madsim)))]
+mod socket_lists;
+
+use std::io;
+use std::os::unix::net;
+use std::path::PathBuf;
+
+#[cfg(target_os = "linux")]
+use linux as system;
+#[cfg(target_os = "macos")]
+use macos as system;
+
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+compile_error!("redlatch supports only Linux and macOS");
+
+#[cfg(all(test, not(madsim)))]
+pub(crate) use system::denies_debuggers;
+#[cfg(not(madsim))]
+pub(crate) use system::{DENY_DEBUGGERS_HINT, deny_debuggers};
+pub(crate) use system::{OWN_DESCRIPTORS, VIRTUAL_FILES};
+
+/// Returns a path to the executable of this process.
+///
+/// On Linux the path leads to the bytes that run, even after a newer build has replaced the file. On macOS it leads
+/// to the newer build.
+///
+/// # Errors
+/// If the system does not tell the path.
+pub fn running_executable() -> io::Result<PathBuf> {
+    system::running_executable()
+}
+
+/// Returns the address of a Unix socket that has a name but no file.
+///
+/// # Errors
+/// If the name is too long, and always on macOS.
+pub fn abstract_socket(name: &str) -> io::Result<net::SocketAddr> {
+    system::abstract_socket(name)
+}
+
+/// Returns the user who owns the end `peer` of an open loopback TCP connection to `own`.
+///
+/// `None` means that the user is unknown: the caller must refuse the connection. macOS names only the user of this
+/// process, and no user if this process runs as root.
+#[cfg(not(madsim))]
+pub async fn peer_user(peer: std::net::SocketAddr, own: std::net::SocketAddr) -> Option<u32> {
+    system::peer_user(peer, own).await
+}
