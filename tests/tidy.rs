@@ -7,6 +7,7 @@
 //!   topics     the top-level modules of a crate import each other in no circle
 //!   compiler   the groups of RocksDB's files contain each file once
 //!   sources    opening comments, words banned in cores, one signature check, nonces
+//!   laptops    only the platform module names a system; service modules come from their own crate
 //!   leftovers  unfinished notes and paths of one machine
 //!   commands   every positive command passes the fence
 //!   mutants    shipped code has no test hooks and no planted bugs
@@ -41,6 +42,8 @@ mod faults;
 mod finding;
 #[path = "tidy/invariants.rs"]
 mod invariants;
+#[path = "tidy/laptops.rs"]
+mod laptops;
 #[path = "tidy/leftovers.rs"]
 mod leftovers;
 #[path = "tidy/manifests.rs"]

@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Type-checks what laptops build for macOS on Apple silicon. It needs no Mac and no SDK, and links and runs nothing.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/env.sh"
+cd "$REDLATCH_ROOT"
+
+target=aarch64-apple-darwin
+packages=(-p redlatch-link -p redlatch-gate --no-default-features --features redlatch-link/outside-http)
+
+if [ ! -d "$(rustc --print target-libdir --target "$target")" ] && ! rustup target add "$target"; then
+    echo "macos: the standard library for $target is missing: install it for Rust $(redlatch_pinned_rust)" >&2
+    exit 2
+fi
+
+# ring's build script compiles C for the target, and a type check needs no objects. Cargo skips the script of a package
+# if the configuration has a table for the package's `links` name, which contains ring's version.
+ring="$(cargo pkgid --locked ring)"
+ring="${ring##*@}"
+cargo check --locked --target "$target" --target-dir "$CARGO_TARGET_DIR/macos" \
+    --config "target.$target.ring_core_${ring//./_}_.rustc-link-lib=[]" \
+    --config "target.$target.rustflags=['-D', 'warnings']" \
+    "${packages[@]}"
+echo "macos: the type check for $target passed"
