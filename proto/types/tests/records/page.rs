@@ -11,8 +11,22 @@ const VISIBLE: [usize; 34] = [
     0, 0, 7, 3, 1,
 ];
 
+/// The page, with one row for each required field.
 fn page() -> String {
-    std::fs::read_to_string(root().join("docs/internals/records.md")).unwrap()
+    let page = std::fs::read_to_string(root().join("docs/internals/records.md")).unwrap();
+    page.lines().map(one_row_per_field).collect()
+}
+
+/// Repeats a row for each field in its first cell, with the field's name in place of `.*`.
+fn one_row_per_field(line: &str) -> String {
+    let Some((fields, rest)) = line.strip_prefix("| `").and_then(|l| l.split_once("` |")) else {
+        return format!("{line}\n");
+    };
+    let row = |field: &str| {
+        let rest = rest.replace(".*`", &format!(".{field}`"));
+        format!("| `{field}` |{rest}\n")
+    };
+    fields.split("`, `").map(row).collect()
 }
 
 /// The cells of one table row.
