@@ -619,7 +619,7 @@ fn lost_majority(organism: &mut Organism, page: &mut Page) {
     page.is_found_by(organism, "voters do not answer");
     let early = ["recover", "draft", &backup, "--reason", "a", "--out", "-"];
     let early = organism.tool(&early);
-    early.assert_exit(USAGE, &["nobody was asked", "recover collect"]);
+    early.assert_exit(USAGE, &["were not asked yet", "recover collect"]);
     let unknown = organism.tool(&["recover", "collect", &backup, "--revoked", "nobody"]);
     unknown.assert_exit(USAGE, &["no subject nobody"]);
 

@@ -443,7 +443,8 @@ impl Backup {
 /// [`Failure`] if nothing was collected for it.
 pub(super) fn collected(folder: &TileFolder) -> Result<FindingsV1, Failure> {
     let findings = FindingsV1::read(folder)?;
-    findings.ok_or_else(|| collect_again(folder, "nobody was asked what the backup lacks"))
+    let why = "the survivors were not asked yet for leaves that the backup lacks";
+    findings.ok_or_else(|| collect_again(folder, why))
 }
 
 fn collect_again(folder: &TileFolder, why: &str) -> Failure {
