@@ -206,6 +206,9 @@ fn a_person_reads_a_commit_and_lands_it(
     let commit = organism.commit_with_message("greeting.txt", HOSTILE);
     std::thread::scope(|scope| {
         let landing = scope.spawn(|| organism.land(&commit, LAND_TIMEOUT_S));
+        page.open(&console.origin);
+        page.wait_for("it waits", "document.querySelector('[data-waiting]')");
+        page.renew_picture("waiting", 476);
         open_waiting_intent(page, console);
         page.renew_picture("decision", 1_300);
         let text = page.text("main");

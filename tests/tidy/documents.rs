@@ -1,9 +1,15 @@
 //! Checks that links and pictures in the documents lead to a file and a heading. Checks the same for
 //! the paths of documents in all other files: hints, comments, tests, units and alerting rules.
+//! Also checks that the index leads to every page, and that a newcomer's first pages are short.
 
 use crate::finding::{Finding, assert_no_findings};
 use crate::source;
 
+/// The index of the manual.
+const INDEX: &str = "docs/README.md";
+/// What a newcomer reads before their first own landing, and the most words that it may have.
+const FIRST_PAGES: [&str; 2] = ["README.md", "docs/start/first-landing.md"];
+const FIRST_WORDS_MAX: usize = 3_000;
 /// Files of earlier releases. They never change, so they name the pages of their time.
 const RELEASED: &str = "tests/released/";
 /// The endings of the files in the folder of the documents.
@@ -166,9 +172,54 @@ fn no_relative_link_dangles() {
     );
 }
 
+/// Finds the pages to which neither the index nor the index of their own folder links.
+fn unlisted(pages: &[String], read: &dyn Fn(&str) -> Option<String>) -> Vec<Finding> {
+    let links = |index: &str, page: &str| {
+        let text = read(index).unwrap_or_default();
+        let mut all = text.lines().flat_map(targets);
+        all.any(|target| resolve(index, target) == page)
+    };
+    let is_listed = |page: &str| {
+        page == INDEX || links(INDEX, page) || links(&resolve(page, "README.md"), page)
+    };
+    let missing = pages.iter().filter(|page| !is_listed(page));
+    missing
+        .map(|page| Finding::new(page, 0, "is in no index"))
+        .collect()
+}
+
+#[test]
+fn the_index_leads_to_every_page() {
+    let mut pages = source::files();
+    pages.retain(|path| path.starts_with("docs/") && path.ends_with(".md"));
+    assert_no_findings(
+        unlisted(&pages, &read),
+        "Link to the page from docs/README.md, under its reader.",
+    );
+}
+
+#[test]
+fn a_newcomer_reads_at_most_3000_words_before_the_first_landing() {
+    let [readme, landing] = FIRST_PAGES.map(|path| read(path).expect("the page exists"));
+    assert!(readme.contains(&format!("]({})", FIRST_PAGES[1])));
+    assert!(landing.contains("\nredlatch land "));
+    let words = readme.split_whitespace().count() + landing.split_whitespace().count();
+    assert!(words <= FIRST_WORDS_MAX, "{FIRST_PAGES:?}: {words} words");
+}
+
 mod bad_examples {
     use super::*;
     use crate::finding::places;
+
+    #[test]
+    fn a_page_that_no_index_lists_is_found() {
+        let read = |path: &str| match path {
+            INDEX => Some("[a](a.md)".to_owned()),
+            _ => Some("[b](b.md)".to_owned()),
+        };
+        let pages = ["docs/a.md", "docs/x/b.md", "docs/x/c.md"].map(str::to_owned);
+        assert_eq!(places(&unlisted(&pages, &read)), [("docs/x/c.md", 0)]);
+    }
 
     #[test]
     fn a_missing_file_and_a_missing_heading_are_found() {

@@ -17,7 +17,8 @@
 //! Time comes from `Tick` commands only, and only `decide` judges expiry. All collections are
 //! ordered. So two replicas that apply the same entries have equal states.
 //!
-//! Ids such as M1-I14 and M1-L4 name invariants in docs/ARCHITECTURE.md.
+//! Ids such as M1-I14 and M1-L4 name invariants in docs/ARCHITECTURE.md. Ids such as KSP-G1 name
+//! the rules in docs/internals/journal.md#rules-of-missions.
 //!
 //! This crate does no I/O, has no clock and no randomness, and knows neither Raft nor gRPC. The
 //! archive of finished records is outside, and `decide` never reads it.

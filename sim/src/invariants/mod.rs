@@ -59,7 +59,7 @@ pub struct Invariant {
     pub id: &'static str,
     /// What must hold.
     pub statement: &'static str,
-    /// Why it must hold: the id of a requirement in `docs/ARCHITECTURE.md`, a section of the Raft paper, or
+    /// Why it must hold: an id that `docs/ARCHITECTURE.md#invariants` explains, a section of the Raft paper, or
     /// the reason in words.
     pub reason: &'static str,
     /// Returns what contradicts the statement, if anything does.

@@ -58,7 +58,7 @@ pub(crate) fn ksp_g2_a_proof_for_another_contract_is_refused() {
     assert_eq!(world.refused(reading), Refusal::StaleScope);
 }
 
-/// PRD-N20: the executor never verifies.
+/// The executor never verifies.
 #[test]
 pub(crate) fn ksp_g2_the_claimant_never_verifies() {
     let (mut world, mission) = world_with_claim();
@@ -160,7 +160,7 @@ fn ksp_g5_a_gate_receipt_from_an_earlier_attempt_proves_nothing() {
     prove_tests(&mut world, mission);
 }
 
-/// PRD-N14: what was spent once is refused.
+/// What was spent once is refused.
 #[test]
 pub(crate) fn prd_n14_one_receipt_proves_one_step() {
     let mut world = World::with_missions();

@@ -88,7 +88,7 @@ impl<'a> LiveMission<'a> {
         require(all_listed, Refusal::Unauthorized, Bug::PlacesUnchecked)
     }
 
-    /// Refuses a verifier who also does the work or made the claim (KSP-G2, PRD-N20). All clients
+    /// Refuses a verifier who also does the work or made the claim (KSP-G2). All clients
     /// of one person count as one.
     fn check_not_claimant(&self, position: &Position, verifier: &SubjectId) -> Result<(), Refusal> {
         let claimant = position.claim.as_ref().map(|it| &it.by);
@@ -141,7 +141,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
     Ok(recorded(request.mission, request.head, change, basis))
 }
 
-/// The mission of a command. Only its agent acts on it (PRD-N03). Founders and operators may also
+/// The mission of a command. Only its agent acts on it. Founders and operators may also
 /// give the work to another agent, because an agent may be gone. The proposer may cancel a draft.
 fn live_for<'a>(
     state: &'a Authority,
