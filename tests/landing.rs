@@ -165,7 +165,7 @@ fn lands_without_one_verifier_but_not_without_two_or_the_sentinel() {
     a_stop_is_counted(&organism);
 }
 
-/// Returns a signed test result for a commit, in the format of docs/operate/verifier.md under `evidence`.
+/// Returns a signed test result for a commit, in the format of docs/operate/evaluators.md under `evidence`.
 fn attestation(commit: &str, key: &SigningKey) -> String {
     let kind = "application/vnd.in-toto+json";
     let statement = json!({

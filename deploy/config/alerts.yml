@@ -62,7 +62,7 @@ groups:
           runbook_url: file:///usr/share/doc/redlatch/docs/runbook/full-disk.md
           summary: "The store of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its space"
           description: >-
-            At 100% the node accepts only stops. Give it space, or an archive folder for old leaves. docs/operate/deployment.md
+            At 100% the node accepts only stops. Give it space, or an archive folder for old leaves. docs/operate/monitoring.md
             says how.
       - alert: RedlatchDiskFull
         expr: redlatch_store_used_bytes >= redlatch_store_limit_bytes and redlatch_store_used_bytes > 0

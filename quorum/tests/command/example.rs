@@ -10,9 +10,9 @@ use redlatch_verifier::evaluate::Evaluator;
 use crate::fixture::{Fixture, with_fixture};
 use crate::testing;
 
-/// The program from `docs/operate/verifier.md`.
+/// The program from `docs/operate/evaluators.md`.
 fn program() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/verifier.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/evaluators.md");
     let page = fs::read_to_string(path).unwrap();
     let (_, after) = page.split_once("```perl\n").unwrap();
     after.split_once("```").unwrap().0.to_owned()

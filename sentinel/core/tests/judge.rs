@@ -523,7 +523,7 @@ fn every_rule_leaves_a_finding() {
 }
 
 /// One action of every class with a resource of its own, and this resource as in
-/// `docs/internals/stop-path.md`.
+/// `docs/operate/sentinel.md`.
 fn actions(world: &World) -> Vec<(ActionPayload, &'static str)> {
     let swap = |realm: &str| SwapPayload {
         resource: ExternalResource {
@@ -584,7 +584,7 @@ fn actions(world: &World) -> Vec<(ActionPayload, &'static str)> {
 
 #[test]
 fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
-    let page = include_str!("../../../docs/internals/stop-path.md");
+    let page = include_str!("../../../docs/operate/sentinel.md");
     let world = World::new();
     let resources: Vec<ResourceScope> = actions(&world)
         .iter()

@@ -324,7 +324,7 @@ fn next_for(condition: &str) -> &'static str {
         "key" => "`redlatch key status` shows the quorum's key, `redlatch key dkg` makes one",
         "pins" => "`redlatch status` shows which build or policy differs from the roster",
         "journal" | "witness" => "do not restart anything; show the text to the safety officers",
-        _ => "see \"Ready or not\" in docs/operate/deployment.md",
+        _ => "see \"Ready or not\" in docs/operate/monitoring.md",
     }
 }
 

@@ -131,7 +131,7 @@ fn check_receipt(
 fn check_attestation(bytes: &[u8], commit: &str) -> Result<(), Fault> {
     let refuse = |what: String| Fault {
         what,
-        hint: "create an attestation for exactly this commit; docs/operate/verifier.md describes the format under `evidence`",
+        hint: "create an attestation for exactly this commit; docs/operate/evaluators.md describes the format under `evidence`",
     };
     let envelope = attestation::Envelope::parse(bytes).map_err(|fault| Fault {
         what: format!("the file is JSON, but not a DSSE envelope: {fault}"),

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The program approves only by a valid answer with exit code 0. If it is late, is killed, or writes nothing or too
-//! much, it rejects. The finding then shows the end of its standard error. `docs/operate/verifier.md` explains how to write a
+//! much, it rejects. The finding then shows the end of its standard error. `docs/operate/evaluators.md` explains how to write a
 //! program.
 
 mod answer;

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The verifier starts both by an internal subcommand, which no help page lists. A process restricts itself and then
-//! executes the program. So no code has to run between fork and exec, which would need `unsafe`. `docs/operate/verifier.md`
+//! executes the program. So no code has to run between fork and exec, which would need `unsafe`. `docs/internals/sandbox.md`
 //! explains each protection, and what the sandbox does not prevent.
 
 mod account;
