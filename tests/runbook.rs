@@ -478,7 +478,7 @@ fn lost_node(organism: &mut Organism, page: &mut Page) {
 /// The new disk also lacks the new history, so docs/operate/recovery.md has two more steps.
 fn lost_node_after_recovery(organism: &mut Organism, page: &mut Page) {
     replace_disk(organism, page, "has replaced the one on this disk");
-    let mut recovery = Page::open("../recovery");
+    let mut recovery = Page::open("../operate/recovery");
     recovery.types(organism, "systemctl stop");
     recovery.types(organism, "redlatch restore");
     rejoin(organism, page);
