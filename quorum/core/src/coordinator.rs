@@ -22,10 +22,10 @@ mod sheet;
 mod signing;
 mod step;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::{SealSheetV1, SealedVoteV1, SentinelVerdictV1, Verdict, VoteV1};
-use redlatch_types::{Envelope, IntentDigest, Refusal, Signed, VerifierId};
+use redlatch_types::{Digest, Envelope, IntentDigest, Refusal, Signed, VerifierId};
 
 use crate::decision::{self, BallotIntent};
 use crate::group;
@@ -51,6 +51,8 @@ pub struct Coordinator {
     refused: BTreeMap<VerifierId, Refusal>,
     /// The sheet that each verifier claims to have opened. The first claim counts.
     claimed_sheets: BTreeMap<VerifierId, SealSheetV1>,
+    /// Digests of the sheets that were given up, because a voter did not open a disputed seal.
+    abandoned_sheets: BTreeSet<Digest>,
     /// The time until which the coordinator waits for the fourth seal. Set once three of them could
     /// decide.
     fourth_seal_deadline: Option<u64>,
@@ -104,6 +106,7 @@ impl Coordinator {
             answers: BTreeMap::new(),
             refused: BTreeMap::new(),
             claimed_sheets: BTreeMap::new(),
+            abandoned_sheets: BTreeSet::new(),
             fourth_seal_deadline: None,
             opening: None,
             late: BTreeMap::new(),
@@ -158,7 +161,8 @@ impl Coordinator {
     /// any.
     ///
     /// # Errors
-    /// [`AnswerFault`]. The answer is then ignored.
+    /// [`AnswerFault`]. The answer is then ignored. The exception is [`AnswerFault::CopiedSeal`]:
+    /// the coordinator keeps that answer, because it may be the original.
     pub fn handle_sealed(
         &mut self,
         from: &VerifierId,
@@ -168,6 +172,11 @@ impl Coordinator {
         let (member, commitments) = self.check_sealed(from, &answer)?;
         let has_commitments = commitments.is_some();
         let sealed = answer.sealed.clone();
+        let listed = self.sheet().and_then(|it| it.seal_of(from));
+        let is_disputed = listed != Some(&sealed.seal) && self.rival(from, &sealed.seal).is_some();
+        if self.over && is_disputed {
+            return Err(AnswerFault::CopiedSeal);
+        }
         if self.over {
             self.late.insert(from.clone(), sealed);
             return Ok(Vec::new());
@@ -184,6 +193,9 @@ impl Coordinator {
         if is_newer || !self.answers.contains_key(from) {
             self.issues.extend(commitments.map(|it| (member, it)));
             self.answers.insert(from.clone(), answer);
+        }
+        if is_disputed {
+            return Err(AnswerFault::CopiedSeal);
         }
         let Some(opening) = &self.opening else {
             return Ok(self.try_fix_sheet(now));
@@ -279,6 +291,9 @@ impl Coordinator {
     /// Counts the opened votes. If they decide, asks for signatures. If they cannot, ends the
     /// ballot.
     fn proceed(&mut self, now: u64) -> Vec<Step> {
+        if let Some(sheet) = self.sheet_for_rival(now) {
+            return self.begin_opening(sheet, now);
+        }
         match self.count(now) {
             None => Vec::new(),
             Some(Err(why)) => self.abstain(why),

@@ -4,6 +4,7 @@
 
 mod ballot;
 mod ceremony;
+mod copied_seal;
 mod hostile;
 mod properties;
 mod signatures;

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_types::records::{CountedVote, SealSheetV1, VoteV1};
+use redlatch_types::records::{CountedVote, SealLine, SealSheetV1, VoteV1};
 use redlatch_types::{Digest, Envelope, Refusal, Signed, VerifierId};
 
 use super::{Abstention, AnswerFault, Coordinator, Step};
@@ -17,6 +17,9 @@ use crate::tally;
 /// The current sheet, and the answers of its voters.
 pub(super) struct Opening {
     sheet: SealSheetV1,
+    /// A line with a seal that two verifiers have sent. The other voters are asked only after its
+    /// voter has opened it.
+    disputed: Option<SealLine>,
     votes: BTreeMap<VerifierId, Signed<VoteV1>>,
     /// Verifiers that do not open the sheet, or whose opened vote does not count. The value is
     /// their reason, if they gave one.
@@ -32,9 +35,15 @@ pub(super) struct Opening {
 }
 
 impl Opening {
-    pub(super) fn begin(sheet: SealSheetV1, now: u64, timeout_ms: u64) -> Opening {
+    pub(super) fn begin(
+        sheet: SealSheetV1,
+        disputed: Option<SealLine>,
+        now: u64,
+        timeout_ms: u64,
+    ) -> Opening {
         Opening {
             sheet,
+            disputed,
             votes: BTreeMap::new(),
             not_counted: BTreeMap::new(),
             asked_at: now,
@@ -42,6 +51,30 @@ impl Opening {
             rest_deadline: None,
             counted: false,
         }
+    }
+
+    /// The requests to the voters that are to open the sheet now.
+    pub(super) fn requests(&self) -> Vec<Step> {
+        let lines = self.sheet.seals.iter();
+        lines
+            .filter(|line| self.disputed.as_ref().is_none_or(|it| it == *line))
+            .filter(|line| !self.votes.contains_key(&line.verifier_id))
+            .map(|line| Step::Open {
+                to: line.verifier_id.clone(),
+                sheet: self.sheet.clone(),
+            })
+            .collect()
+    }
+
+    /// Ends the opening if the voter of the disputed line has refused or is too late. Returns that
+    /// line.
+    pub(super) fn take_unopened_dispute(&mut self, now: u64) -> Option<SealLine> {
+        let voter = &self.disputed.as_ref()?.verifier_id;
+        if self.may_open(voter) && now < self.deadline {
+            return None;
+        }
+        self.end();
+        self.disputed.take()
     }
 
     pub(super) fn sheet(&self) -> &SealSheetV1 {
@@ -122,6 +155,12 @@ impl Coordinator {
             .or_insert_with(|| opening.sheet.clone());
         if self.over {
             return Ok(Vec::new());
+        }
+        let settled = opening.disputed.take_if(|it| it.verifier_id == *from);
+        if settled.is_some() {
+            opening.asked_at = now;
+            opening.deadline = now.saturating_add(self.deadlines.share_ms);
+            return Ok(opening.requests());
         }
         Ok(self.proceed(now))
     }

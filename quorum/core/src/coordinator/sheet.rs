@@ -7,12 +7,18 @@
 //! A verifier opens only one sheet per intent. If verifiers have opened the sheet of an earlier
 //! coordinator, this one adopts that sheet. It keeps a sheet while three of its voters can still
 //! open it. So one false claim to have opened another sheet changes nothing.
+//!
+//! A verifier can learn other seals from the sheet of an earlier coordinator, and send one as its
+//! own. Such a seal is disputed: a sheet may list it only once, and the order of arrival does not
+//! show the original. Only the original's sender can open the seal, because a vote names its voter.
+//! So the coordinator asks the listed voter alone first. If that voter does not open the seal, the
+//! other sender takes its line. No other verifier has opened a sheet by then.
 
 use std::collections::BTreeSet;
 
 use redlatch_types::records::{SealLine, SealSheetV1, VoteV1};
 use redlatch_types::sign::{Record, preimage, verify};
-use redlatch_types::{Signed, VerifierId};
+use redlatch_types::{Digest, Signed, VerifierId};
 
 use super::opening::Opening;
 use super::{AnswerFault, Coordinator, Step};
@@ -21,9 +27,8 @@ use crate::missing::MissingApprovals;
 use crate::tally::{self, MEMBERS, SHEET_LINES_MIN};
 
 impl Coordinator {
-    /// Checks that the sender signed the seal, that no other verifier sent the same one, and that
-    /// it equals the sender's earlier seal. Returns the sender's number and its verified
-    /// commitments, which it needs for signing.
+    /// Checks that the sender signed the seal, and that it equals the sender's earlier seal. Returns
+    /// the sender's number and its verified commitments, which it needs for signing.
     pub(super) fn check_sealed(
         &self,
         from: &VerifierId,
@@ -40,13 +45,9 @@ impl Coordinator {
             .ok_or(AnswerFault::NotAuthorised)?;
         let signed = preimage(VoteV1::TYPE, &sealed.scope, &sealed.seal);
         verify(&sealed.key, &signed, &sealed.signature).map_err(|_| AnswerFault::NotAuthorised)?;
-        for (sender, earlier) in &self.answers {
-            let is_same_seal = earlier.sealed.seal == sealed.seal;
-            match (sender == from, is_same_seal) {
-                (true, false) => return Err(AnswerFault::Equivocation),
-                (false, true) => return Err(AnswerFault::CopiedSeal),
-                (true, true) | (false, false) => {}
-            }
+        let earlier = self.answers.get(from);
+        if earlier.is_some_and(|it| it.sealed.seal != sealed.seal) {
+            return Err(AnswerFault::Equivocation);
         }
         let Some(commitments) = &answer.commitments else {
             return Ok((verifier.identifier, None));
@@ -61,6 +62,46 @@ impl Coordinator {
             return Err(AnswerFault::NotAuthorised);
         }
         Ok((verifier.identifier, Some(signed)))
+    }
+
+    /// Another verifier than `voter` that has sent this seal.
+    pub(super) fn rival(&self, voter: &VerifierId, seal: &Digest) -> Option<&VerifierId> {
+        let mut others = self.answers.iter().filter(|(sender, _)| *sender != voter);
+        let found = others.find(|(_, answer)| answer.sealed.seal == *seal);
+        found.map(|(sender, _)| sender)
+    }
+
+    /// One line for each seal that has arrived, in ascending order of voter. A disputed seal gets
+    /// the first of its senders in that order.
+    fn lines(&self) -> Vec<SealLine> {
+        let mut seen = BTreeSet::new();
+        let answers = self.answers.iter();
+        answers
+            .filter(|(_, answer)| seen.insert(answer.sealed.seal))
+            .map(|(verifier_id, answer)| SealLine {
+                verifier_id: verifier_id.clone(),
+                seal: answer.sealed.seal,
+            })
+            .collect()
+    }
+
+    /// Gives up the current sheet if its voter has not opened a disputed seal. Returns the same
+    /// sheet with the other sender in that line, if three voters could open it. It has no new seal,
+    /// so all its votes are still blind.
+    pub(super) fn sheet_for_rival(&mut self, now: u64) -> Option<SealSheetV1> {
+        let opening = self.opening.as_mut().filter(|_| !self.over)?;
+        let disputed = opening.take_unopened_dispute(now)?;
+        let mut sheet = opening.sheet().clone();
+        self.abandoned_sheets.insert(sheet.digest());
+        let rival = self.rival(&disputed.verifier_id, &disputed.seal)?;
+        let lines = &mut sheet.seals;
+        lines.retain(|line| *line != disputed && line.verifier_id != *rival);
+        lines.push(SealLine {
+            verifier_id: rival.clone(),
+            seal: disputed.seal,
+        });
+        lines.sort();
+        self.can_be_opened(&sheet).then_some(sheet)
     }
 
     /// Fixes the sheet once all four have answered, or once three answers could decide and the wait
@@ -92,7 +133,10 @@ impl Coordinator {
     /// Whether the verifiers that have sent a seal could decide if all of them approve.
     fn could_decide(&self) -> bool {
         let roster = self.terms.roster();
-        let voters = self.answers.keys().filter_map(|v| roster.verifier(v));
+        let lines = self.lines();
+        let voters = lines
+            .iter()
+            .filter_map(|it| roster.verifier(&it.verifier_id));
         let voters = voters.map(|v| (&v.verifier_id, &v.failure_domain));
         MissingApprovals::of(self.terms.floors(), voters).is_none()
     }
@@ -133,39 +177,27 @@ impl Coordinator {
         }
     }
 
-    /// Makes `sheet` the current one, and asks its voters to open it.
-    fn begin_opening(&mut self, sheet: SealSheetV1, now: u64) -> Vec<Step> {
+    /// Makes `sheet` the current one, and asks its voters to open it. If a seal is disputed, asks
+    /// only the voter of that seal.
+    pub(super) fn begin_opening(&mut self, sheet: SealSheetV1, now: u64) -> Vec<Step> {
         for (verifier, answer) in &self.answers {
             if sheet.seal_of(verifier).is_none() {
                 self.late.insert(verifier.clone(), answer.sealed.clone());
+            } else {
+                self.late.remove(verifier);
             }
         }
-        let steps = sheet
-            .seals
-            .iter()
-            .map(|l| Step::Open {
-                to: l.verifier_id.clone(),
-                sheet: sheet.clone(),
-            })
-            .collect();
-        self.opening = Some(Opening::begin(sheet, now, self.deadlines.share_ms));
-        steps
+        let is_disputed = |line: &&SealLine| self.rival(&line.verifier_id, &line.seal).is_some();
+        let disputed = sheet.seals.iter().find(is_disputed).cloned();
+        let opening = Opening::begin(sheet, disputed, now, self.deadlines.share_ms);
+        self.opening.insert(opening).requests()
     }
 
     /// A sheet with all seals that have arrived. `None` if three voters could not open it.
     fn new_sheet(&self) -> Option<SealSheetV1> {
-        // A sheet lists its voters in ascending order, and so does a `BTreeMap`.
-        let seals: Vec<SealLine> = self
-            .answers
-            .iter()
-            .map(|(verifier_id, a)| SealLine {
-                verifier_id: verifier_id.clone(),
-                seal: a.sealed.seal,
-            })
-            .collect();
         let sheet = SealSheetV1 {
             intent_digest: self.frozen.digest(),
-            seals,
+            seals: self.lines(),
         };
         self.can_be_opened(&sheet).then_some(sheet)
     }
@@ -196,6 +228,7 @@ impl Coordinator {
                 && current.is_none_or(|it| it.may_open(voter))
         };
         tally::check_sheet(&self.terms, self.frozen.digest(), sheet).is_ok()
+            && !self.abandoned_sheets.contains(&sheet.digest())
             && sheet.seals.iter().filter(may_open).count() >= SHEET_LINES_MIN
     }
 }

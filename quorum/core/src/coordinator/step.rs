@@ -138,7 +138,7 @@ pub enum AnswerFault {
     /// ballot.
     #[error("the sender has not signed the answer, does not vote here, or answers another ballot")]
     NotAuthorised,
-    /// The seal equals another verifier's, so it was copied.
+    /// The seal equals another verifier's, so one of them is a copy.
     #[error("another verifier has sent the same seal")]
     CopiedSeal,
     /// The verifier has sealed another vote before.
