@@ -185,11 +185,8 @@ impl User<'_> {
     }
 
     fn git(&self, line: &str) {
-        let mut git = command(Path::new("git"));
-        git.current_dir(self.0.path("work/mission"));
-        git.env("GIT_CONFIG_GLOBAL", "/dev/null");
-        git.args(["-c", "user.name=test", "-c", "user.email=test@localhost"]);
-        Answer::of(git.args(line.split(' '))).assert_exit(0, &[]);
+        let arguments: Vec<&str> = line.split(' ').collect();
+        redlatch_fakes::git::run(Path::new(&self.0.path("work/mission")), &arguments);
     }
 
     /// Proposes a mission whose first step shows its readiness, and so needs no slot. Returns its id.

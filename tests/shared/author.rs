@@ -10,6 +10,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+pub(crate) use redlatch_fakes::git::run as git;
+
 use crate::binary;
 use crate::process::{Answer, command};
 
@@ -69,11 +71,7 @@ impl Author {
         let work = self.work();
         std::fs::write(work.join(name), format!("{name}\n")).expect("writable");
         git(&work, &["add", "--", name]);
-        let who = ["-c", "user.name=test", "-c", "user.email=test@localhost"];
-        git(
-            &work,
-            &[&who[..], &["commit", "-q", "-m", message]].concat(),
-        );
+        git(&work, &["commit", "-q", "-m", message]);
         git(&work, &["rev-parse", "HEAD"])
     }
 
@@ -166,19 +164,10 @@ impl Author {
     }
 }
 
-/// Runs git without the configuration of this machine, and returns its output.
-#[track_caller]
-pub(crate) fn git(folder: &Path, arguments: &[&str]) -> String {
-    let answer = Answer::of(&mut git_in(folder, arguments));
-    assert_eq!(answer.code, Some(0), "{arguments:?}: {answer:#?}");
-    answer.out.trim().to_owned()
-}
-
+/// A git command that may fail, even because `folder` does not exist.
 fn git_in(folder: &Path, arguments: &[&str]) -> Command {
-    let mut git = Command::new("git");
+    let mut git = redlatch_fakes::git::command(Path::new("/"));
     git.arg("-C").arg(folder).args(arguments);
-    git.env("GIT_CONFIG_NOSYSTEM", "1");
-    git.env("GIT_CONFIG_GLOBAL", "/dev/null");
     git
 }
 

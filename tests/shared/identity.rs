@@ -6,21 +6,15 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, SanType,
-};
+use rcgen::{CertificateParams, KeyPair};
+use redlatch_fakes::certificates;
 use redlatch_link::file::{self, Access};
 use redlatch_link::transport::Tls;
 use redlatch_link::{PeerIdentity, Role};
 use redlatch_types::OrganismId;
 
 /// A certificate authority.
-pub struct Authority {
-    issuer: Issuer<'static, KeyPair>,
-    /// Its certificate, PEM.
-    pub certificate: String,
-}
+pub struct Authority(certificates::Authority);
 
 impl Authority {
     /// The authority of a development organism.
@@ -28,21 +22,17 @@ impl Authority {
         let place = organism.join("authority");
         let read =
             |name| std::fs::read_to_string(place.join(name)).expect("`redlatch init` creates it");
-        let key = KeyPair::from_pem(&read("ca.key")).expect("a key");
-        Authority {
-            issuer: Issuer::new(params(), key),
-            certificate: read("ca.pem"),
-        }
+        Authority(certificates::Authority::from_pem(
+            read("ca.pem"),
+            &read("ca.key"),
+        ))
     }
 
     /// An authority that nobody trusts. It has the same name as the organism's authority.
     pub fn stranger() -> Authority {
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params().self_signed(&key).expect("a certificate").pem();
-        Authority {
-            issuer: Issuer::new(params(), key),
-            certificate,
-        }
+        Authority(certificates::Authority::root_named(
+            "redlatch development authority",
+        ))
     }
 
     /// Issues a certificate with a new key into `folder`. Returns the settings for calls to a
@@ -83,7 +73,7 @@ impl Authority {
         let key =
             std::fs::read_to_string(folder.join("tls.key")).expect("`redlatch init` creates it");
         let key = KeyPair::from_pem(&key).expect("a key");
-        let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
+        let certificate = self.0.sign(&params, &key);
         let path = folder.join("tls.pem");
         file::replace_file(&path, certificate.pem().as_bytes(), Access::Public).expect("writable");
     }
@@ -95,15 +85,15 @@ impl Authority {
         folder: &Path,
         trusted: &Authority,
     ) -> Tls {
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
+        let key = certificates::key();
+        let certificate = self.0.sign(params, &key);
         let put = |name: &str, text: &str, access| {
             let path = folder.join(name);
             file::create_file(&path, text.as_bytes(), access).expect("a fresh folder");
             path
         };
         // The caller must trust its own certificate too.
-        let both = format!("{}{}", trusted.certificate, self.certificate);
+        let both = format!("{}{}", trusted.0.pem, self.0.pem);
         Tls {
             organism: organism.to_string(),
             certificate: put("tls.pem", &certificate.pem(), Access::Public),
@@ -117,28 +107,7 @@ impl Authority {
 /// Returns the parameters of a process's certificate.
 fn leaf(organism: OrganismId, role: Role, name: &str) -> CertificateParams {
     let identity = PeerIdentity::new(organism, role, name).expect("a name");
-    let uri = identity.to_string().try_into().expect("ASCII");
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.subject_alt_names = vec![SanType::URI(uri)];
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = vec![
-        ExtendedKeyUsagePurpose::ClientAuth,
-        ExtendedKeyUsagePurpose::ServerAuth,
-    ];
-    params
-}
-
-/// The parameters with which `redlatch init --dev` creates its authority.
-fn params() -> CertificateParams {
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, "redlatch development authority");
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    params
+    certificates::leaf(vec![certificates::uri(identity)])
 }
 
 /// Returns the settings for a certificate that `init` issued, for example in `clients/agent`.

@@ -11,7 +11,11 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 19] = [
+const EDGES: [(&str, &[&str]); 20] = [
+    (
+        "redlatch-fakes",
+        &["types", "proto", "base", "journal", "kit"],
+    ),
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
     ("redlatch-proto", &["types"]),
@@ -61,7 +65,7 @@ const EDGES: [(&str, &[&str]); 19] = [
 const TESTED_TOGETHER: [(&str, &str); 1] = [("redlatch-sentinel", "redlatch-actuator")];
 
 /// Fixtures. The tests of every crate may use them, and no product crate may.
-const FIXTURES: [&str; 1] = ["redlatch-kit"];
+const FIXTURES: [&str; 2] = ["redlatch-kit", "redlatch-fakes"];
 
 /// Crates that may use every crate, and that no crate may use.
 const OUTSIDE: [&str; 2] = ["redlatch-sim", "redlatch-tests"];

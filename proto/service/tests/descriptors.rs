@@ -4,9 +4,6 @@
 
 #![cfg(not(madsim))]
 
-#[path = "../../base/tests/transport/authority.rs"]
-#[allow(dead_code, reason = "other tests need more of it")]
-mod authority;
 #[path = "../../base/tests/transport/service.rs"]
 #[allow(dead_code, reason = "other tests need more of it")]
 mod service;
@@ -16,12 +13,12 @@ use std::os::fd::AsRawFd;
 
 use redlatch_base::Role;
 use redlatch_base::transport::{Dialer, Limits};
+use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
 use redlatch_service::diagnostics::{self, Diagnostics};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use authority::{Authority, Files, key, peer, pin};
 use service::{TestServer, any_free_port, is_identified_as};
 
 /// The descriptor limit of the process.

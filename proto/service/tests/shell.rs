@@ -13,14 +13,11 @@ use std::os::unix::net::UnixDatagram;
 use std::process::{Child, ChildStderr, Command, Output, Stdio};
 use std::time::Duration;
 
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, SanType,
-};
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{Access, replace_file};
 use redlatch_base::transport::{Credentials, Tls};
 use redlatch_base::world;
+use redlatch_fakes::certificates::{self, Authority, leaf, peer, uri};
 use redlatch_service::diagnostics::{Condition, Diagnostics, Readiness};
 use redlatch_service::logs::Logs;
 use redlatch_service::shell::{self, Service, Settings};
@@ -148,23 +145,13 @@ impl Scene {
             .set_read_timeout(Some(NOTIFICATION_TIMEOUT))
             .expect("a timeout");
         let scene = Scene { folder, supervisor };
-        let organism = "ab".repeat(32);
-        let key = KeyPair::generate().expect("a key");
-        let (authority, issuer) = authority();
-        let mut params = CertificateParams::default();
-        params.distinguished_name = DistinguishedName::new();
-        let name = format!("spiffe://{organism}/client/a");
-        params.subject_alt_names = vec![SanType::URI(name.try_into().expect("ASCII"))];
-        params.extended_key_usages = vec![
-            ExtendedKeyUsagePurpose::ClientAuth,
-            ExtendedKeyUsagePurpose::ServerAuth,
-        ];
-        let certificate = params
-            .signed_by(&key, &issuer)
-            .expect("signing must succeed");
+        let organism = certificates::organism().to_string();
+        let (authority, key) = (Authority::root(), certificates::key());
+        let name = uri(peer(redlatch_base::Role::Client, "a"));
+        let certificate = authority.sign(&leaf(vec![name]), &key);
         scene.write("tls.crt", &certificate.pem());
         scene.write("tls.key", &key.serialize_pem());
-        scene.write("authority.crt", &authority);
+        scene.write("authority.crt", &authority.pem);
         let path = |name| scene.folder.path().join(name).display().to_string();
         let tls = format!(
             "[tls]\norganism = {organism:?}\ncertificate = {:?}\nkey = {:?}\nauthority = {:?}\n",
@@ -222,15 +209,6 @@ impl Scene {
         let len = self.supervisor.recv(&mut bytes).expect("in time");
         String::from_utf8_lossy(&bytes[..len]).into_owned()
     }
-}
-
-fn authority() -> (String, Issuer<'static, KeyPair>) {
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().expect("a key");
-    let certificate = params.self_signed(&key).expect("signing must succeed");
-    (certificate.pem(), Issuer::new(params, key))
 }
 
 /// A child process. Dropping this value kills it.

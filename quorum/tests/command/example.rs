@@ -3,7 +3,6 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 
 use redlatch_verifier::evaluate::Evaluator;
 
@@ -21,18 +20,7 @@ fn program() -> String {
 /// Commits a file to the source repository and offers the commit as a candidate. Returns its id.
 fn candidate(fixture: &Fixture, text: &str) -> Vec<u8> {
     let source = fixture.folder.path().join("source");
-    let git = |arguments: &[&str]| {
-        let mut git = Command::new("git");
-        git.current_dir(&source).args(arguments);
-        git.env("HOME", &source).env("GIT_CONFIG_NOSYSTEM", "1");
-        for who in ["AUTHOR", "COMMITTER"] {
-            git.env(format!("GIT_{who}_NAME"), "a")
-                .env(format!("GIT_{who}_EMAIL"), "a@example.org");
-        }
-        let output = git.output().unwrap();
-        assert!(output.status.success(), "{arguments:?}: {output:?}");
-        String::from_utf8(output.stdout).unwrap().trim().to_owned()
-    };
+    let git = |arguments: &[&str]| redlatch_fakes::git::run(&source, arguments);
     fs::create_dir_all(&source).unwrap();
     fs::write(source.join("notes"), text).unwrap();
     git(&["init", "-q"]);

@@ -200,7 +200,7 @@ async fn refuses_to_vote_on_an_intent_that_differs_from_the_frozen_one() {
 async fn verifiers_find_the_quorum_key_although_a_node_hides_it() {
     let mut quorum = Quorum::new().await;
     // All verifiers read from node 1 first.
-    quorum.journal.hide_first_leaf(1, "quorum_key_activated");
+    quorum.journal.cluster.hide_first(1, "quorum_key_activated");
     for name in NAMES {
         quorum.start(name).await.unwrap();
     }

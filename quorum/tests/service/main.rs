@@ -5,7 +5,6 @@
 
 mod advice;
 mod ballot;
-mod certificates;
 mod coordinator;
 mod keys;
 mod limits;

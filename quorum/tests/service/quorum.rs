@@ -12,10 +12,11 @@ use rand_core::SeedableRng;
 use redlatch_ballot::Terms;
 use redlatch_ballot::coordinator::Abstention;
 use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1};
+use redlatch_fakes::certificates::Identities;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{Parties, Subject};
 use redlatch_journal::registry::PROOF_LEVEL;
-use redlatch_link::transport::{Dialer, Limits, Listener};
+use redlatch_link::transport::Dialer;
 use redlatch_link::world::JoinHandle;
 use redlatch_link::{PeerIdentity, Role, client_type, world};
 use redlatch_proto::v1;
@@ -30,9 +31,8 @@ use redlatch_verifier::evaluate::{Case, Evaluator, Panel, Report};
 use redlatch_verifier::{StartFailure, StretchCost, VerifierParts, VerifierProcess};
 use tokio::sync::{oneshot, watch};
 
-use crate::certificates::Authority;
 use crate::coordinator::TestCoordinator;
-use crate::node::{CALLERS, Journal};
+use crate::node::Journal;
 
 pub(crate) const START: u64 = 1_800_000_000_000;
 pub(crate) const NAMES: [&str; 4] = ["v1", "v2", "v3", "v4"];
@@ -185,7 +185,7 @@ struct Running {
 /// An organism with three nodes, four disks and the running verifiers.
 pub(crate) struct Quorum {
     pub(crate) journal: Journal,
-    pub(crate) authority: Authority,
+    pub(crate) authority: Identities,
     nodes: BTreeMap<String, String>,
     pub(crate) addresses: BTreeMap<String, String>,
     pub(crate) disks: BTreeMap<&'static str, SimDisk>,
@@ -228,25 +228,11 @@ impl Quorum {
     pub(crate) async fn at_level(feature_level: u64) -> Quorum {
         let journal = Journal::at_level(feature_level);
         let organism = journal.genesis().organism_id();
-        let mut fixed: Vec<(Role, &str)> = NAMES.iter().map(|n| (Role::Verifier, *n)).collect();
-        fixed.extend([
-            (Role::Node, "n1"),
-            (Role::Node, "n2"),
-            (Role::Node, "n3"),
-            (Role::Sentinel, "sentinel"),
-            (Role::Actuator, "actuator"),
-        ]);
-        let authority = Authority::new(organism, &fixed);
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let mut nodes = BTreeMap::new();
-        for number in 1..=3 {
-            let name = format!("n{number}");
-            let own = authority.credentials(Role::Node, &name);
-            let listener = Listener::bind(any, &own, &CALLERS, Limits::default());
-            let listener = listener.await.unwrap();
-            nodes.insert(name, listener.address().to_string());
-            journal.serve(listener, number);
-        }
+        let authority = Identities::new(organism, 3, &NAMES);
+        let nodes = journal
+            .cluster
+            .serve_all(3, &authority, &[Role::Verifier])
+            .await;
         let addresses = NAMES
             .iter()
             .map(|name| ((*name).to_owned(), free_address().to_string()));

@@ -134,7 +134,7 @@ async fn rejects_a_receipt_that_does_not_prove_a_freeze() {
     let intent = parties.cluster.freeze_landing();
     let receipt = parties.cluster.freeze_receipt(intent);
     let unsigned: Vec<&str> = receipt.lines().filter(|it| !it.contains("/n")).collect();
-    let genesis = parties.cluster.receipt(0).unwrap().to_string();
+    let genesis = parties.cluster.lock().receipt(0).to_string();
     let mut sentinel = parties.sentinel_client(Role::Node, "n1");
     for text in ["", "x", &unsigned.join("\n"), &genesis] {
         let freeze_receipt = text.to_owned();

@@ -12,7 +12,7 @@ use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
-use crate::cluster::Cluster;
+use crate::cluster;
 use crate::parties::Parties;
 use crate::trust::joined;
 use crate::world::journal::{Outbox, ROOT, World, reset, root_act, sealed_root_act};
@@ -79,7 +79,7 @@ impl Bench {
             let latch = world.latch(red);
             world.stop(latch);
         });
-        let latched = self.parties.cluster.positions("red_latched");
+        let latched = self.parties.cluster.lock().positions("red_latched");
         *latched.last().unwrap()
     }
 
@@ -92,12 +92,13 @@ impl Bench {
     }
 
     fn last(&self, word: &str) -> u64 {
-        *self.parties.cluster.positions(word).last().unwrap()
+        *self.parties.cluster.lock().positions(word).last().unwrap()
     }
 
     /// Makes all nodes refuse the receipt of this leaf.
     fn withhold(&self, position: u64) {
-        (1..=5).for_each(|node| self.parties.cluster.withhold(node, position));
+        let withheld = &mut self.parties.cluster.lock().withheld;
+        withheld.extend((1..=5).map(|node| (node, position)));
     }
 
     /// Reads once. Returns the positions of the proven leaves, or `None` after an error.
@@ -165,7 +166,7 @@ async fn reads_a_stop_past_a_roster_change_that_does_not_follow() {
     let red = bench.red("one");
     assert!(bench.reads(red).await, "a missing proof must not delay it");
     assert_eq!(bench.roster_epoch(), 1);
-    bench.parties.cluster.withhold_nothing();
+    bench.parties.cluster.lock().withheld.clear();
     let red = bench.red("two");
     assert!(
         bench.reads(red).await,
@@ -189,7 +190,7 @@ async fn finds_a_hidden_roster_change_once_a_node_shows_it() {
         1,
         "the second change does not follow the first roster"
     );
-    bench.parties.cluster.stop_hiding();
+    bench.parties.cluster.lock().hidden_kinds.clear();
     let missing = bench.follower.trust().in_force().next;
     bench.follower.reread(missing);
     assert!(bench.reaches(3).await);
@@ -221,7 +222,7 @@ async fn a_proven_stop_replaces_a_false_leaf_at_its_position() {
     let red = bench.red("one");
     let other = Event::GroundsReset(vec![GroundNumber(7)]);
     bench.parties.cluster.replace_leaf(1, red, &other);
-    bench.parties.cluster.withhold(1, red);
+    bench.parties.cluster.lock().withheld.insert((1, red));
     let read = bench.round().await.expect("no error");
     assert!(!read.contains(&red), "its proof is still missing");
     assert!(bench.reads(red).await);
@@ -244,13 +245,13 @@ async fn a_reset_without_proof_delays_no_root_act_or_other_reset() {
         assert!(bench.round().await.is_some());
     }
     assert_eq!(bench.follower.trust().in_force().root_acts, 1);
-    bench.parties.cluster.withhold_nothing();
+    bench.parties.cluster.lock().withheld.clear();
     bench.withhold(resets[0]);
     assert!(
         bench.reads(resets[1]).await,
         "the missing reset must not block it"
     );
-    bench.parties.cluster.withhold_nothing();
+    bench.parties.cluster.lock().withheld.clear();
     assert!(bench.reads(resets[0]).await);
 }
 
@@ -265,10 +266,13 @@ async fn a_roster_change_waits_for_the_proof_of_the_previous_one() {
     for _ in 0..3 {
         let read = bench.round().await.expect("no error");
         assert!(!read.contains(&first) && !read.contains(&second));
-        assert_eq!(bench.follower.position(), bench.parties.cluster.size());
+        assert_eq!(
+            bench.follower.position(),
+            bench.parties.cluster.lock().size()
+        );
         assert_eq!(bench.roster_epoch(), 1);
     }
-    bench.parties.cluster.withhold_nothing();
+    bench.parties.cluster.lock().withheld.clear();
     assert!(bench.reaches(3).await, "both changes, in order");
 }
 
@@ -312,7 +316,7 @@ async fn catches_up_with_a_journal_that_keeps_growing() {
 
 #[test]
 fn each_stale_epoch_names_the_leaf_to_reread_from() {
-    let genesis = Cluster::new().genesis();
+    let genesis = cluster::without_test_pulses().genesis();
     let mut known = InForceV1::of_genesis(&genesis);
     (known.next, known.epoch_next) = (70, 40);
     known.quorum_key = Some(ActiveKeyV1 {

@@ -15,7 +15,6 @@ mod evaluate;
 mod follow;
 mod forgetful;
 mod hostile;
-mod identities;
 mod line;
 mod memories;
 mod parties;

@@ -9,6 +9,8 @@ use std::sync::Mutex;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 use redlatch_actuator::{ActuatorParts, ActuatorProcess};
+use redlatch_fakes::certificates::Identities;
+use redlatch_fakes::cluster::Cluster;
 use redlatch_link::transport::Dialer;
 use redlatch_link::{Role, client_type};
 use redlatch_proto::v1;
@@ -30,10 +32,12 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tonic::Status;
 
-use crate::cluster::{Cluster, OPERATOR};
-use crate::identities::Identities;
+use crate::cluster::{self, OPERATOR};
 use crate::world::journal::{ACTUATOR, ROOT, SENTINEL};
 use crate::world::{key, policy};
+
+/// Three nodes, and two more that may join.
+const NODES: u64 = 5;
 
 pub(crate) type Sentinel = client_type!(SentinelClient);
 pub(crate) type RedLine = client_type!(RedLineClient);
@@ -108,12 +112,15 @@ pub(crate) fn reserve_port() -> SocketAddr {
 
 impl Parties {
     pub(crate) async fn new() -> Parties {
-        Parties::of(Cluster::new()).await
+        Parties::of(cluster::without_test_pulses()).await
     }
 
     pub(crate) async fn of(cluster: Cluster) -> Parties {
-        let identities = Identities::new(cluster.genesis().organism_id());
-        let nodes = cluster.serve(&identities).await;
+        let verifiers = ["va", "vb", "vc", "vd", "without-a-seat"];
+        let identities = Identities::new(cluster.genesis().organism_id(), NODES, &verifiers);
+        let nodes = cluster
+            .serve_all(NODES, &identities, &[Role::Sentinel, Role::Actuator])
+            .await;
         Parties {
             cluster,
             identities,

@@ -7,7 +7,7 @@ use redlatch_sentinel::signals::SignalConfig;
 use redlatch_types::event::Event;
 use redlatch_types::records::*;
 
-use crate::cluster::Cluster;
+use crate::cluster;
 use crate::parties::{Parties, red_of};
 use crate::wait_until;
 
@@ -155,7 +155,7 @@ fn clock_skew(at_least: i64, at_most: i64) -> SignalConfig {
 #[tokio::test(flavor = "multi_thread")]
 async fn clock_skew_out_of_bounds_stops_everything() {
     const HOUR: i64 = 3_600_000;
-    let mut parties = Parties::of(Cluster::with_test_pulses()).await;
+    let mut parties = Parties::of(cluster::with_test_pulses()).await;
     let (_actuator, narrowed) = parties.actuator().await;
     let state_time = parties.cluster.world(|world| world.now());
     let skew = state_time.cast_signed() - now_unix_ms().cast_signed();
@@ -209,6 +209,6 @@ async fn a_journal_that_has_become_shorter_stops_everything() {
     };
     wait_until("proven", proven).await;
     // A majority of the nodes was restored from an old copy.
-    parties.cluster.set_shorter(true);
+    parties.cluster.lock().is_shorter = true;
     wait_until("stopped", || async { last_red_number(&parties).await >= 2 }).await;
 }

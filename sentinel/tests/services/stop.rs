@@ -1,5 +1,6 @@
 //! Tests a RED from the officer's order to the closed outbox, while other parties are down.
 
+use redlatch_fakes::cluster::NodeBehaviour;
 use redlatch_link::Role;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_service::store::SyncFailure;
@@ -235,7 +236,9 @@ async fn a_restarted_actuator_continues_the_running_stop() {
 async fn a_node_with_wrong_receipts_delays_no_stop() {
     let mut parties = Parties::new().await;
     // Both processes ask node 1 first.
-    parties.cluster.return_wrong_receipts(1);
+    parties
+        .cluster
+        .set_behaviour(1, NodeBehaviour::WrongReceipts);
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
     parties.raise(1, agent()).await.unwrap();
@@ -279,7 +282,7 @@ async fn a_stop_starts_without_a_restart_once_a_node_shows_its_intent() {
     })
     .await;
     assert_eq!(parties.cluster.count("safety_intent_stored"), 0);
-    parties.cluster.stop_hiding();
+    parties.cluster.lock().hidden_kinds.clear();
     wait_until("terminal", || async {
         parties.cluster.count("safety_terminal") == 1
     })
@@ -290,7 +293,7 @@ async fn a_stop_starts_without_a_restart_once_a_node_shows_its_intent() {
 async fn hidden_latches_keep_hold_as_wide_as_it_is() {
     let mut parties = Parties::new().await;
     let (sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
-    let end = parties.cluster.size();
+    let end = parties.cluster.lock().size();
     parties.raise(1, agent()).await.unwrap();
     wait_until("latched", || async {
         parties.cluster.count("red_latched") == 1
@@ -300,7 +303,7 @@ async fn hidden_latches_keep_hold_as_wide_as_it_is() {
     sentinel.stop().await;
     // A sentinel without its outbox sends beats as if there had never been a RED.
     parties.sentinel_disk = redlatch_service::store::SimDisk::new();
-    parties.cluster.set_hidden_from(Some(end));
+    parties.cluster.lock().hidden_from = Some(end);
     let (_actuator, narrowed) = parties.actuator().await;
     let (_sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
     wait_until("beating", || async {
@@ -321,7 +324,7 @@ async fn hidden_latches_keep_hold_as_wide_as_it_is() {
     assert!(!narrowed.is_ready() && !compared.is_ready());
     // When the nodes show the latch, the sentinel notices that it has lost its outbox. It stops
     // everything.
-    parties.cluster.set_hidden_from(None);
+    parties.cluster.lock().hidden_from = None;
     wait_until("stated", || async {
         let outbox = parties.outbox().await;
         outbox.is_ok_and(|outbox| outbox.health.contains("another chain"))

@@ -1,5 +1,11 @@
 //! Fixtures that the tests of several crates share. The items of [`journal`] are also at the top.
 //!
+//! ```text
+//!   journal    parties, keys, state and commands ◀── sentinel: receipts of its events, an outbox
+//!   history    forks of a journal, with signed heads
+//!   tampers    what a hostile coordinator can alter in a signing package
+//! ```
+//!
 //! This crate builds on the pure crates only: it must not do I/O, read a clock or start a task. No
 //! product crate may depend on it outside its tests.
 //!

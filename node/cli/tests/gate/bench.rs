@@ -6,10 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, PublicKeyData, SanType,
-};
+use redlatch_fakes::certificates::{self, Authority, leaf, pin, uri};
+pub use redlatch_fakes::git::command as git_command;
 use redlatch_link::file::{Access, replace_file};
 use redlatch_link::keys::store_key;
 use redlatch_link::transport::{Credentials, Tls};
@@ -74,22 +72,6 @@ impl CommandResult {
     }
 }
 
-/// Creates a git command that ignores the configuration of this machine.
-pub fn git_command(folder: &Path) -> Command {
-    let mut git = Command::new("git");
-    git.current_dir(folder)
-        .env_clear()
-        .env("PATH", std::env::var_os("PATH").expect("a path"))
-        .env("HOME", folder)
-        .env("GIT_CONFIG_NOSYSTEM", "1")
-        .env("GIT_CONFIG_GLOBAL", "/dev/null")
-        .env("GIT_AUTHOR_NAME", "a")
-        .env("GIT_AUTHOR_EMAIL", "a@example.org")
-        .env("GIT_COMMITTER_NAME", "a")
-        .env("GIT_COMMITTER_EMAIL", "a@example.org");
-    git
-}
-
 pub fn git_in(folder: &Path, arguments: &[&str]) -> CommandResult {
     let output = git_command(folder).args(arguments).output();
     CommandResult::of(&output.expect("git starts"))
@@ -113,7 +95,7 @@ impl Bench {
 
     pub async fn with_format(format: &str) -> Bench {
         let folder = tempfile::tempdir().expect("a folder");
-        let cluster = Cluster::new();
+        let cluster = crate::cluster::start();
         let mut bench = Bench {
             folder,
             cluster,
@@ -151,16 +133,20 @@ impl Bench {
         };
         assert_eq!(envelope.key, key(ROOT).public_key());
         self.write("genesis.cbor", &envelope.to_canonical());
-        let policy = self.cluster.lock().policy().to_string();
+        let policy = policy::Policy::of(&self.cluster.lock().origin(), &genesis.roster);
+        let policy = policy.expect("a policy").to_string();
         self.write("policy.txt", policy.as_bytes());
-        let authority = CertificateAuthority::new();
+        let authority = Authority::root();
         self.write("ca.pem", authority.pem.as_bytes());
         let organism = genesis.organism_id();
         for n in 1..=4u64 {
             let name = format!("n{n}");
             let tls = self.identity(&authority, organism, Role::Node, &name);
             let credentials = Credentials::load(&tls).expect("credentials");
-            let address = self.cluster.serve(n, &credentials).await;
+            let address = self
+                .cluster
+                .serve(n, &credentials, &[Role::Gate, Role::Client])
+                .await;
             self.addresses.insert(name, address.to_string());
         }
         let tls = self.identity(&authority, organism, Role::Actuator, "actuator");
@@ -184,18 +170,19 @@ impl Bench {
 
     fn identity(
         &mut self,
-        authority: &CertificateAuthority,
+        authority: &Authority,
         organism: OrganismId,
         role: Role,
         name: &str,
     ) -> Tls {
         let who = PeerIdentity::new(organism, role, name).expect("an identity");
-        let (certificate, private, pin) = authority.issue(&who);
+        let key = certificates::key();
+        let certificate = authority.sign(&leaf(vec![uri(&who)]), &key).pem();
         if role.is_fixed() {
-            self.pins.insert(who.short(), vec![pin]);
+            self.pins.insert(who.short(), vec![pin(&key)]);
         }
         self.write(&format!("{name}.tls.pem"), certificate.as_bytes());
-        self.write(&format!("{name}.tls.key"), private.as_bytes());
+        self.write(&format!("{name}.tls.key"), key.serialize_pem().as_bytes());
         Tls {
             organism: organism.to_string(),
             certificate: self.at(&format!("{name}.tls.pem")),
@@ -457,39 +444,5 @@ impl Bench {
             "-o",
             "json",
         ])
-    }
-}
-
-struct CertificateAuthority {
-    pem: String,
-    issuer: Issuer<'static, KeyPair>,
-}
-
-impl CertificateAuthority {
-    fn new() -> CertificateAuthority {
-        let mut params = CertificateParams::default();
-        params.distinguished_name = DistinguishedName::new();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().expect("a key");
-        let pem = params.self_signed(&key).expect("signed").pem();
-        CertificateAuthority {
-            pem,
-            issuer: Issuer::new(params, key),
-        }
-    }
-
-    fn issue(&self, who: &PeerIdentity) -> (String, String, String) {
-        let mut params = CertificateParams::default();
-        params.distinguished_name = DistinguishedName::new();
-        let uri = who.to_string().try_into().expect("ASCII");
-        params.subject_alt_names = vec![SanType::URI(uri)];
-        params.extended_key_usages = vec![
-            ExtendedKeyUsagePurpose::ClientAuth,
-            ExtendedKeyUsagePurpose::ServerAuth,
-        ];
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.issuer).expect("signed");
-        let pin = Digest::of(&key.subject_public_key_info()).to_string();
-        (certificate.pem(), key.serialize_pem(), pin)
     }
 }

@@ -24,8 +24,6 @@ mod repositories;
 mod rosters;
 mod subjects;
 mod undo;
-#[path = "../../../src/view.rs"]
-mod view;
 mod watched;
 
 use redlatch_kit as world;

@@ -12,6 +12,7 @@ use rcgen::{
 };
 use redlatch_base::Role;
 use redlatch_base::transport::{Dialer, Limits};
+use redlatch_fakes::certificates::{Authority, Files, key, leaf, organism, peer, pin, uri};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -24,7 +25,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::authority::{Authority, Files, key, leaf, organism, peer, pin, uri};
 use crate::service::{TestServer, any_free_port, is_identified_as};
 
 /// How long the listener may take to close a dead connection, on a busy machine.
@@ -359,7 +359,7 @@ impl CertificateCases {
         self.add_chain("the whole chain", all, &key, (true, true));
 
         let not_an_authority = leaf(vec![spiffe("client", "c5")]);
-        let signer = crate::authority::key();
+        let signer = redlatch_fakes::certificates::key();
         let signer_der = self.root.sign(&not_an_authority, &signer).der().clone();
         let issuer = rcgen::Issuer::new(not_an_authority, signer);
         let by_leaf = leaf(vec![node()])

@@ -6,9 +6,8 @@ use redlatch_base::Role;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::file::FileError;
 use redlatch_base::transport::{Credentials, TransportError};
+use redlatch_fakes::certificates::{Authority, Files, key, leaf, peer, pin, uri, write};
 use redlatch_types::{Digest, OrganismId};
-
-use crate::authority::{Authority, Files, key, leaf, peer, pin, uri, write};
 
 fn files(root: &Authority) -> Files {
     Files::of(root, &peer(Role::Client, "a"))

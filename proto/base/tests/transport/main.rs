@@ -4,7 +4,6 @@
 
 #![cfg(not(madsim))]
 
-mod authority;
 mod certificate_cases;
 mod credentials;
 mod peers;

@@ -5,11 +5,11 @@ use std::time::Duration;
 use redlatch_base::Role;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::transport::{Credentials, Dialer, Limits, Listener, TransportError};
+use redlatch_fakes::certificates::{Authority, Files, key, leaf, organism, peer, pin, uri, write};
 use redlatch_proto::answer::NoAnswer;
 use tonic::Code;
 use tonic_health::pb::HealthCheckRequest;
 
-use crate::authority::{Authority, Files, key, leaf, organism, peer, pin, uri, write};
 use crate::service::{
     TestServer, WAIT_FOR_RELEASE, any_free_port, client, is_identified_as, text_with_sources,
 };

@@ -6,8 +6,8 @@ use redlatch_base::transport::{
 };
 use redlatch_base::validity::Health;
 use redlatch_base::{Role, world};
+use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
 
-use crate::authority::{Authority, Files, key, peer, pin};
 use crate::service::{TestServer, any_free_port, is_identified_as};
 
 const ROLES: [Role; 2] = [Role::Sentinel, Role::Client];

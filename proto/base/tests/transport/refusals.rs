@@ -13,6 +13,7 @@ use redlatch_base::Role;
 use redlatch_base::certificate::NotAuthorised;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::transport::{Dialer, Failed, Limits, Link, NotTrusted, Rejection, failed};
+use redlatch_fakes::certificates::{Authority, Files, key, leaf, peer, pin, uri, write};
 use redlatch_types::{Digest, OrganismId};
 use rustls::AlertDescription;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
@@ -22,7 +23,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 use tonic::Status;
 
-use crate::authority::{Authority, Files, key, leaf, peer, pin, uri, write};
 use crate::certificate_cases::{AcceptAnyCertificate, EMPTY_SETTINGS, PREFACE, provider};
 use crate::service::{TestServer, any_free_port, is_identified_as};
 

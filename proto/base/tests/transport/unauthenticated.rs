@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use redlatch_base::Role;
 use redlatch_base::transport::{Dialer, Limits};
+use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::authority::{Authority, Files, key, peer, pin};
 use crate::service::{TestServer, is_identified_as};
 
 /// Connections that one source opens without finishing a handshake. More than the listener allows.

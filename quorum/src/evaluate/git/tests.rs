@@ -1,9 +1,8 @@
 //! Tests the evaluators `git` and `evidence` on real repositories in temporary folders.
 
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -34,32 +33,10 @@ impl World {
     }
 
     fn git(&self, arguments: &[&str], stdin: &[u8]) -> String {
-        let mut child = Command::new("git")
-            .current_dir(self.source())
-            .env("GIT_CONFIG_GLOBAL", "/dev/null")
-            .env("GIT_AUTHOR_NAME", "a")
-            .env("GIT_AUTHOR_EMAIL", "a@example.invalid")
-            .env("GIT_COMMITTER_NAME", "a")
-            .env("GIT_COMMITTER_EMAIL", "a@example.invalid")
-            .env("GIT_AUTHOR_DATE", "1700000000 +0000")
-            .env("GIT_COMMITTER_DATE", "1700000000 +0000")
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("git is installed");
-        child
-            .stdin
-            .take()
-            .expect("piped")
-            .write_all(stdin)
-            .expect("written");
-        let output = child.wait_with_output().expect("it ends");
-        assert!(output.status.success(), "git {arguments:?}");
-        String::from_utf8(output.stdout)
-            .expect("text")
-            .trim()
-            .to_owned()
+        let mut git = redlatch_fakes::git::command(&self.source());
+        git.env("GIT_AUTHOR_DATE", "1700000000 +0000")
+            .env("GIT_COMMITTER_DATE", "1700000000 +0000");
+        redlatch_fakes::git::output(git.args(arguments), stdin)
     }
 
     fn blob(&self, bytes: &[u8]) -> String {

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{CertificateParams, KeyPair};
+use redlatch_fakes::certificates;
 use redlatch_link::file::{Access, replace_file};
 use redlatch_service::diagnostics::Registry;
 use redlatch_types::records::VoteVerdict;
@@ -28,7 +29,7 @@ use crate::metrics::VerifierMetrics;
 /// A certificate authority for judges and their clients.
 struct Authority {
     folder: tempfile::TempDir,
-    issuer: Issuer<'static, KeyPair>,
+    issuer: certificates::Authority,
     roots: RootCertStore,
     /// The only version of TLS that its judges speak.
     version: &'static SupportedProtocolVersion,
@@ -36,19 +37,16 @@ struct Authority {
 
 impl Authority {
     fn new() -> Authority {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.self_signed(&key).expect("a certificate");
+        let issuer = certificates::Authority::root();
         let mut roots = RootCertStore::empty();
-        roots.add(certificate.der().clone()).expect("an authority");
+        roots.add(issuer.der.clone()).expect("an authority");
         let authority = Authority {
             folder: tempfile::tempdir().expect("a folder"),
-            issuer: Issuer::new(params, key),
+            issuer,
             roots,
             version: &rustls::version::TLS13,
         };
-        authority.write("ca.pem", &certificate.pem());
+        authority.write("ca.pem", &authority.issuer.pem);
         authority
     }
 
@@ -59,10 +57,9 @@ impl Authority {
     }
 
     fn issue(&self, host: &str) -> (rcgen::Certificate, KeyPair) {
-        let key = KeyPair::generate().expect("a key");
+        let key = certificates::key();
         let params = CertificateParams::new(vec![host.to_owned()]).expect("a name");
-        let certificate = params.signed_by(&key, &self.issuer).expect("issued");
-        (certificate, key)
+        (self.issuer.sign(&params, &key), key)
     }
 
     /// Settings of a client that authenticates answers by mutual TLS.

@@ -1,0 +1,42 @@
+//! Runs git without the configuration and the environment of this machine.
+
+use std::io::Write;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+/// A git command in `folder`, with a fixed author and committer.
+pub fn command(folder: &Path) -> Command {
+    let mut git = Command::new("git");
+    git.current_dir(folder)
+        .env_clear()
+        .env("PATH", std::env::var_os("PATH").expect("PATH must be set"))
+        .env("HOME", folder)
+        .env("GIT_CONFIG_NOSYSTEM", "1")
+        .env("GIT_CONFIG_GLOBAL", "/dev/null");
+    for who in ["AUTHOR", "COMMITTER"] {
+        git.env(format!("GIT_{who}_NAME"), "test")
+            .env(format!("GIT_{who}_EMAIL"), "test@localhost");
+    }
+    git
+}
+
+/// Runs git in `folder`. It must succeed. Returns its trimmed output.
+#[track_caller]
+pub fn run(folder: &Path, arguments: &[&str]) -> String {
+    output(command(folder).args(arguments), b"")
+}
+
+/// Runs a command with this input. It must succeed. Returns its trimmed output.
+#[track_caller]
+pub fn output(git: &mut Command, input: &[u8]) -> String {
+    let pipe = Stdio::piped;
+    let started = git.stdin(pipe()).stdout(pipe()).stderr(pipe()).spawn();
+    let mut child = started.expect("git must be installed");
+    let mut stdin = child.stdin.take().expect("the input is a pipe");
+    stdin.write_all(input).expect("git must read its input");
+    drop(stdin);
+    let output = child.wait_with_output().expect("git must end");
+    assert!(output.status.success(), "{git:?}: {output:?}");
+    let text = String::from_utf8(output.stdout).expect("git must print text");
+    text.trim().to_owned()
+}
