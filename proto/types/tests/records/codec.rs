@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use crate::draw::{ENUMS, Gen, STRUCTS, Type, WORDS};
-use crate::source::Sources;
+use super::draw::{ENUMS, Gen, STRUCTS, Type, WORDS};
+use super::source::Sources;
 
 fn types() -> impl Iterator<Item = &'static Type> {
     STRUCTS.iter().chain(ENUMS).chain(WORDS)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::source::{Sources, root};
+use super::source::{Sources, root};
 
 /// Number of visible fields (kind `V`) in each class of the page, C.3 to C.36. Classes with 0 are
 /// not implemented yet. They have one line in the page's last table.
