@@ -3,7 +3,6 @@
 //! The other three verifiers decide despite one that lies. No verifier signs anything that a
 //! coordinator has changed.
 
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
 use redlatch_kit::tampers;
@@ -12,7 +11,7 @@ use redlatch_proto::v1;
 use redlatch_tests::ballots::Ballots;
 use redlatch_tests::binary;
 use redlatch_tests::caller::Caller;
-use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
+use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT, free_port};
 use redlatch_tests::eventually;
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, Process, command};
@@ -61,12 +60,7 @@ fn a_verifier_cannot_read_the_votes_of_others(organism: &Organism) {
 fn tolerates_one_lying_verifier(organism: &mut Organism, ballots: &mut Ballots) {
     // The hostile verifier takes the address of v4, and forwards to the honest v4 at another
     // address.
-    let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-    let honest_address = free
-        .local_addr()
-        .expect("the socket must be bound")
-        .to_string();
-    drop(free);
+    let honest_address = format!("127.0.0.1:{}", free_port());
     organism.stop("v4");
     organism.spawn_with("v4", &[&format!("listen.ballots={honest_address}")]);
     let (place, lie) = (organism.organism_folder(), organism.file("lie", ""));
