@@ -4,12 +4,13 @@
 
 use std::path::Path;
 use std::sync::OnceLock;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::stores::assert_stores_replay;
 
-/// Pause between two checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Shortest and longest pause between two checks of a condition.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(400);
 
 /// The folder of one test. It is deleted at the end. If the test failed, it is kept and its path is
 /// printed.
@@ -76,7 +77,14 @@ impl Drop for KeptAfterFailure {
     }
 }
 
-/// Waits until `probe` returns `Some`. The limit only ends a test that hangs.
+/// The pause after a probe that took this long. Many probes start the tool, and would otherwise take
+/// a whole processor from the processes that they wait for.
+fn pause_after(probe_time: Duration) -> Duration {
+    (probe_time * 2).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
+}
+
+/// Waits until `probe` returns `Some`. The limit only ends a test that hangs. It counts the pauses,
+/// and not the time of the probes.
 ///
 /// # Panics
 /// After `limit`, with `what` in the message.
@@ -85,14 +93,17 @@ impl Drop for KeptAfterFailure {
     reason = "other processes are observed from outside, there is nothing to await"
 )]
 pub fn eventually<T>(what: &str, limit: Duration, mut probe: impl FnMut() -> Option<T>) -> T {
-    let rounds = limit.as_millis() / POLL_INTERVAL.as_millis();
-    for _ in 0..=rounds {
+    let mut waited = Duration::ZERO;
+    loop {
+        let started = Instant::now();
         if let Some(answer) = probe() {
             return answer;
         }
-        std::thread::sleep(POLL_INTERVAL);
+        assert!(waited < limit, "{what}: timed out after {limit:?}");
+        let pause = pause_after(started.elapsed());
+        std::thread::sleep(pause);
+        waited += pause;
     }
-    panic!("{what}: timed out after {limit:?}");
 }
 
 #[cfg(test)]
@@ -128,6 +139,12 @@ mod tests {
             (rounds == 3).then_some(rounds)
         });
         assert_eq!(answer, 3);
+    }
+
+    #[test]
+    fn a_slow_probe_is_repeated_less_often() {
+        let pauses = [0, 50, 60_000].map(|ms| pause_after(Duration::from_millis(ms)).as_millis());
+        assert_eq!(pauses, [20, 100, 400]);
     }
 
     #[test]
