@@ -303,7 +303,7 @@ pub struct History {
     pub facts: BTreeMap<u64, Fact>,
     /// What the leaves say about decisions, effects and stops.
     pub journal: Journal,
-    /// By index of an applied entry: digest of the state after it.
+    /// By index of an applied entry: fingerprint of the state after it.
     pub states: BTreeMap<u64, Observed<Digest>>,
     /// By mission and head: the path from the current step to the current position, as the state had it.
     pub mission_paths: BTreeMap<(MissionNumber, u64), Vec<Position>>,

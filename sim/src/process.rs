@@ -82,7 +82,7 @@ impl Stage {
         self.trace.add(self.now_us(), who, what);
     }
 
-    /// Records a node's state after the entry at `index`. Returns the digest of the state.
+    /// Records a node's state after the entry at `index`. Returns the fingerprint of the state.
     pub fn show_state(&self, node: u64, index: u64, authority: &Authority) -> Digest {
         let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
         let digest = states.digest(index, authority);
