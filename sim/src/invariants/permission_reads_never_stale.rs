@@ -4,9 +4,11 @@
 //! This is linearizability of the only answer that permits something. An answer that adds caution is always
 //! allowed.
 
+use std::collections::BTreeSet;
+
 use super::Invariant;
 use crate::history::{Fact, History, StatusSeen};
-use redlatch_types::records::ScopeState;
+use redlatch_types::records::{RedScope, ScopeState};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "permission_reads_never_stale",
@@ -15,17 +17,24 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check,
 };
 
+/// A latch that was acknowledged to the sentinel.
+struct Latch<'a> {
+    position: u64,
+    scopes: &'a BTreeSet<RedScope>,
+    acknowledged_us: u64,
+    /// Position of the first reset of its ground.
+    reset_at: Option<u64>,
+}
+
 fn check(history: &History) -> Result<(), String> {
+    let latches = acknowledged_latches(history);
     let free = history
         .statuses
         .iter()
         .filter(|it| it.scope == ScopeState::Free);
     for status in free {
-        let stale = history
-            .facts
-            .iter()
-            .find(|(_, fact)| was_latched(history, status, fact));
-        if let Some((position, _)) = stale {
+        if let Some(Latch { position, .. }) = latches.iter().find(|it| forbids(history, it, status))
+        {
             return Err(format!(
                 "{status:?}, but the latch at {position} was acknowledged before the question"
             ));
@@ -34,35 +43,44 @@ fn check(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether `fact` is a latch that covers the question, was acknowledged before it, and was not reset in the
-/// journal that the node has read.
-fn was_latched(history: &History, status: &StatusSeen, fact: &Fact) -> bool {
-    let Fact::Latched {
-        record,
-        ground,
-        scopes,
-        ..
-    } = fact
-    else {
-        return false;
-    };
-    let leaves_read = history.facts.range(..status.size);
-    let is_reset = |fact: &Fact| matches!(fact, Fact::Reset(grounds) if grounds.contains(ground));
-    if leaves_read.map(|(_, fact)| fact).any(is_reset) {
+fn acknowledged_latches(history: &History) -> Vec<Latch<'_>> {
+    let latches = history.facts.iter().filter_map(|(position, fact)| {
+        let Fact::Latched {
+            record,
+            ground,
+            scopes,
+            ..
+        } = fact
+        else {
+            return None;
+        };
+        let is_reset =
+            |fact: &Fact| matches!(fact, Fact::Reset(grounds) if grounds.contains(ground));
+        let reset = history.facts.iter().find(|(_, fact)| is_reset(fact));
+        Some(Latch {
+            position: *position,
+            scopes,
+            acknowledged_us: history.promises.latched_at(*record)?,
+            reset_at: reset.map(|(position, _)| *position),
+        })
+    });
+    latches.collect()
+}
+
+/// Whether the latch was acknowledged before the question, was not reset in the journal that the node has
+/// read, and covers the question.
+fn forbids(history: &History, latch: &Latch, status: &StatusSeen) -> bool {
+    let is_reset = latch.reset_at.is_some_and(|at| at < status.size);
+    if is_reset || latch.acknowledged_us >= status.asked_us {
         return false;
     }
-    let acknowledged_us = history.promises.latched_at(*record);
-    let was_acknowledged = acknowledged_us.is_some_and(|at_us| at_us < status.asked_us);
     // None: the question was about everything or about an unknown intent, and every latch covers it.
     let intent_scopes = status.intent.and_then(|intent| history.scopes_of(intent));
-    was_acknowledged && intent_scopes.is_none_or(|it| !it.is_disjoint(scopes))
+    intent_scopes.is_none_or(|it| !it.is_disjoint(latch.scopes))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use redlatch_types::records::RedScope;
     use redlatch_types::{Digest, EventId, IntentDigest};
 
     use super::*;
