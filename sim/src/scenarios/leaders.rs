@@ -14,6 +14,7 @@ use super::{Options, another_leader, expect, first_leader};
 use crate::faults::Fault;
 use crate::history::StatusSeen;
 use crate::liveness::settle;
+use crate::organism::agent_name;
 use crate::planted::Plant;
 use crate::workload::{Counts, Plan, Workload, sign_and_deliver_red};
 use crate::world::{Failure, World};
@@ -91,6 +92,7 @@ pub(super) async fn partition_heal(world: &mut World) -> Result<Counts, Failure>
 }
 
 /// A client asks a leader that is cut off whether anything is latched, while the next leader latches a RED.
+/// Before that, a client repeats a command.
 pub(super) async fn deposed_status(
     world: &mut World,
     options: &Options,
@@ -104,6 +106,7 @@ pub(super) async fn deposed_status(
     );
     let old = first_leader(world).await?;
     world.run(Duration::from_secs(3)).await?;
+    repeat_a_freeze(world, &load).await?;
     let free = Arc::new(AtomicU64::new(0));
     let unanswered = Arc::new(AtomicU64::new(0));
     world.spawn(keep_asking(
@@ -144,6 +147,22 @@ pub(super) async fn deposed_status(
     })?;
     settle(world, &load, &[]).await?;
     Ok(load.counts())
+}
+
+/// Waits until a client has repeated a freeze that the journal had accepted. Without this step only a rare
+/// loss of an answer would cause such a repeat.
+async fn repeat_a_freeze(world: &mut World, load: &Workload) -> Result<(), Failure> {
+    let (client, mut rng) = (load.clone(), load.rng("repeater"));
+    world.spawn(async move {
+        let nodes = client.nodes(Role::Client, &agent_name(1), None);
+        while client.freeze_twice(&nodes, 1, &mut rng).await.is_none() {
+            sleep(Duration::from_millis(100)).await;
+        }
+    });
+    let repeated = |_: &World| (load.counts().of("repeated") > 0).then_some(());
+    world
+        .until("a freeze is repeated", Duration::from_secs(10), repeated)
+        .await
 }
 
 /// Asks one node about everything until the world ends. Counts its *free* answers, and questions without an

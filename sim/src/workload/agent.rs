@@ -145,6 +145,27 @@ impl Workload {
         }
     }
 
+    /// Freezes one intent, drops the answer and repeats the command, as a client does after a lost answer.
+    /// Records the second answer. Returns `None` if the freeze was refused or a call got no answer.
+    pub async fn freeze_twice(&self, nodes: &Nodes, agent: u64, rng: &mut Rng) -> Option<()> {
+        let (now, _) = self.ask_status(nodes, None, None, rng.digest()).await?;
+        let key = EventId(rng.digest());
+        let organism = &self.stage.organism;
+        let proposal = organism.proposal(agent, now, key);
+        let command = organism.propose(agent, now, key, &proposal).to_canonical();
+        let submit = || nodes.submit(&command, &Retry::Never, SUBMIT_DEADLINE, Duration::ZERO);
+        let Reply::Accepted(Accepted::Frozen(intent)) = submit().await.ok()?.reply else {
+            return None;
+        };
+        // An error of the second call says nothing about the first one, so it is not recorded.
+        let answer = submit().await.ok()?;
+        self.record_answer(agent, key, Ok(answer), |_| {
+            Some(Promised::Frozen(key, intent))
+        });
+        self.count("repeated");
+        Some(())
+    }
+
     /// The agent's grant in the active mode. `None` if no node leads, and `Some(None)` if the agent has no
     /// grant.
     fn grant(&self, agent: u64) -> Option<Option<GrantId>> {
