@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the tests in the simulated world: every scenario on fixed seeds, the planted faults, and the tests of the
-# invariants. Then it runs random faults on the given seeds. Each seed runs twice, in two processes, and both
+# invariants. Then it runs random faults on the given seeds. Each seed runs twice, side by side in two processes, and both
 # traces must be equal byte for byte.
 #
 #   deploy/sim.sh [SEED]...      default: 1 2 3
@@ -38,11 +38,20 @@ fail() {
 }
 
 for seed in "${seeds[@]}"; do
+    # Both runs end before either is judged, so that a failure leaves no process behind.
+    declare -A pids=() codes=()
     for run in first second; do
-        "$sim" --seed "$seed" --trace "$traces/$seed.$run" >"$traces/$seed.$run.log" 2>&1 || {
+        "$sim" --seed "$seed" --trace "$traces/$seed.$run" >"$traces/$seed.$run.log" 2>&1 &
+        pids[$run]=$!
+    done
+    for run in first second; do
+        wait "${pids[$run]}" || codes[$run]=$?
+    done
+    for run in first second; do
+        if [ "${codes[$run]:-0}" -ne 0 ]; then
             tail -n 40 "$traces/$seed.$run.log" >&2
             fail "$seed" "the $run run failed"
-        }
+        fi
         [ -s "$traces/$seed.$run" ] || fail "$seed" "the $run run wrote no trace"
     done
     cmp "$traces/$seed.first" "$traces/$seed.second" >&2 || fail "$seed" "two runs have different traces"
