@@ -1,6 +1,5 @@
 //! Three simulated nodes of a production organism, from empty disks to the first entry. The test is the other parties:
 //! it says their words over the network, and begins the journal as the operator.
-#![cfg(madsim)]
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use madsim::runtime::{Handle, NodeBuilder, Runtime};
 use redlatch_journal::development::{Parties, genesis_at};
 use redlatch_journal::registry::{PROOF_LEVEL, SERVED_LEVEL};
+use redlatch_kit::{ROOT, key, node_key, production};
 use redlatch_link::founding::{FoundingNode, Speaker};
 use redlatch_link::transport::{Credentials, Dialer};
 use redlatch_link::world::{now_unix_ms, sleep};
@@ -24,8 +24,6 @@ use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::founding::{FoundingParty, parties};
 use redlatch_types::records::GenesisV1;
 use redlatch_types::{Digest, Envelope};
-
-use redlatch_kit::{ROOT, key, node_key, production};
 
 const BUNDLE: Digest = Digest([7; 32]);
 const PEERS: u16 = 7400;
