@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use redlatch_link::world;
+pub use redlatch_model::settings::DiskLimits;
 use redlatch_raft::engine::{Engine, Usage};
 use redlatch_raft::proposal_queues::Class;
 use redlatch_service::running::Running;
@@ -24,24 +25,6 @@ use crate::ingress::queue_class;
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 /// Space on the volume that only stops may use. The store also needs it to tidy up its files.
 const RESERVE_BYTES: u64 = 256 << 20;
-
-/// How much space the store of a node may take.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskLimits {
-    /// Most bytes for the store. `None`: as much as the volume has.
-    pub max_bytes: Option<u64>,
-    /// Operators are warned from this part of the limit on.
-    pub alarm_percent: u64,
-}
-
-impl Default for DiskLimits {
-    fn default() -> DiskLimits {
-        DiskLimits {
-            max_bytes: None,
-            alarm_percent: 80,
-        }
-    }
-}
 
 /// The space that the store takes and may take. Both are 0 before the first measurement, and if the
 /// store has no volume.

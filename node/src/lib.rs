@@ -24,7 +24,7 @@
 
 mod answer;
 pub mod clock;
-pub mod config;
+
 mod context;
 pub mod coordinator;
 pub mod data_folder;
@@ -42,7 +42,7 @@ pub mod restore;
 pub mod salvage;
 mod service;
 mod start;
-pub mod view;
+
 mod witnesses;
 
 pub use config::NodeConfig;
@@ -50,5 +50,6 @@ pub use coordinator::PartyAddresses;
 pub use disk::DiskLimits;
 pub use files::NodeFiles;
 pub use process::{NodeParts, NodeProcess};
+pub use redlatch_model::{config, view};
 pub use redlatch_raft::tile_folder;
 pub use start::StartFailure;

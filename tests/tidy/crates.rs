@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 20] = [
+const EDGES: [(&str, &[&str]); 27] = [
     (
         "redlatch-fakes",
         &["types", "proto", "base", "journal", "kit"],
@@ -31,7 +31,7 @@ const EDGES: [(&str, &[&str]); 20] = [
     (
         "redlatch-raft",
         &[
-            "types", "proto", "link", "service", "journal", "store", "tiles",
+            "types", "proto", "link", "service", "journal", "store", "tiles", "model",
         ],
     ),
     (
@@ -46,7 +46,7 @@ const EDGES: [(&str, &[&str]); 20] = [
     (
         "redlatch-node",
         &[
-            "types", "proto", "link", "service", "journal", "raft", "ballot",
+            "types", "proto", "link", "service", "journal", "raft", "ballot", "model",
         ],
     ),
     (
@@ -54,9 +54,46 @@ const EDGES: [(&str, &[&str]); 20] = [
         &["types", "proto", "link", "service", "journal"],
     ),
     (
+        "redlatch-model",
+        &["types", "proto", "link", "service", "journal"],
+    ),
+    (
+        "redlatch-client",
+        &[
+            "types", "proto", "link", "service", "journal", "ballot", "tiles", "model", "gate",
+        ],
+    ),
+    ("redlatch-terminal", &["types", "link", "journal", "client"]),
+    (
+        "redlatch-console",
+        &[
+            "types", "proto", "link", "journal", "model", "client", "terminal",
+        ],
+    ),
+    (
+        "redlatch-hooks",
+        &[
+            "types", "proto", "link", "service", "journal", "gate", "client", "terminal",
+        ],
+    ),
+    (
+        "redlatch-admin",
+        &[
+            "types", "proto", "link", "service", "journal", "tiles", "model", "node", "gate",
+            "client", "terminal",
+        ],
+    ),
+    (
+        "redlatch-lab",
+        &[
+            "types", "proto", "link", "service", "journal", "ballot", "model", "gate", "client",
+            "terminal", "admin",
+        ],
+    ),
+    (
         "redlatch",
         &[
-            "types", "proto", "link", "service", "journal", "ballot", "node", "gate",
+            "types", "link", "model", "client", "terminal", "console", "hooks", "admin", "lab",
         ],
     ),
 ];
@@ -103,8 +140,10 @@ const IMPURE: [&str; 19] = [
 
 /// Packages that sentinel and actuator must not depend on. A fault in nodes, consensus or quorum
 /// must not stop them from stopping the organism.
-const POSITIVE: [&str; 14] = [
+const POSITIVE: [&str; 16] = [
     "redlatch",
+    "redlatch-client",
+    "redlatch-model",
     "redlatch-gate",
     "redlatch-node",
     "redlatch-raft",
@@ -372,6 +411,16 @@ fn the_client_of_the_cluster_reaches_nothing_that_only_services_need() {
         reached("redlatch-link", &tree, &refused),
         "Laptops build redlatch-link: move the code to redlatch-service.",
     );
+}
+
+#[test]
+fn client_and_console_link_no_consensus_and_no_rocksdb() {
+    for owner in ["redlatch-client", "redlatch-console"] {
+        assert_no_findings(
+            reached(owner, &tree_of(owner), &["openraft", "librocksdb-sys"]),
+            "Laptops and other programs build this crate: use redlatch-model instead of redlatch-node.",
+        );
+    }
 }
 
 #[test]

@@ -53,7 +53,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         with: "",
         // This thread notices that the reader of standard output is gone. It must wait in a
         // blocking system call.
-        allowed_files: &["node/cli/src/output.rs"],
+        allowed_files: &["node/terminal/src/output.rs"],
         instead: "redlatch_link::world::spawn: system threads do not exist in the simulated world",
     },
     RestrictedCall {
@@ -81,7 +81,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         allowed_files: &[
             CONFIG,
             "proto/base/src/file/credentials.rs",
-            "node/cli/src/environment.rs",
+            "node/client/src/environment.rs",
         ],
         instead: "the configuration (flag over environment over file over default)",
     },

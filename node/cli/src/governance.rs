@@ -1,85 +1,23 @@
-//! `redlatch governance`: shows the current rules and parties, as a node reports them. Receipts prove the changes.
-//!
-//! A grant lets a subject act without a person, within a budget. A ground is the reason why something is frozen.
-//! A decider is a person who can approve changes to the organism.
+//! `redlatch governance`, `redlatch constitution` and `redlatch raise-level`.
 
-use crate::answer::{
-    Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey, GovernedNode,
-    GovernedSubject,
-};
-use crate::client::Client;
-use crate::deciders::SECOND_KEY;
-use crate::in_force::InForce;
-use crate::{Common, Done, deciders, output};
+use redlatch_client::answer::{Governed, GovernedDecider};
+use redlatch_client::deciders::SECOND_KEY;
+use redlatch_terminal::{Common, Done, output};
 
 pub(crate) async fn run(common: &Common) -> Done {
-    let client = Client::current(common, "operator").await?;
-    let in_force = client.in_force().await?;
-    output::print(common.output, &answer(&in_force), text)?;
+    common.print(&common.client("operator")?.governance().await?, text)
+}
+
+pub(crate) async fn constitution(common: &Common) -> Done {
+    output::write_text(&common.client("operator")?.constitution().await?)?;
     Ok(0)
 }
 
-fn answer(in_force: &InForce) -> Governed {
-    let subject = |it: &redlatch_types::records::ClientIdentityV1| GovernedSubject {
-        subject: it.subject_id.to_string(),
-        kind: it.actor_kind.to_string(),
-        scopes: texts(&it.scopes),
-        person: it.person_optional.as_ref().map(ToString::to_string),
-        revoked: it.revoked_at_optional.is_some(),
-    };
-    let nodes = in_force.roster.nodes.iter().map(|it| GovernedNode {
-        node: it.name.to_string(),
-        number: it.node_id.0.into(),
-        seat: it.seat.to_string(),
-    });
-    let grants = in_force.grants.iter().map(|(it, committed)| GovernedGrant {
-        grant: it.id().to_string(),
-        subject: it.subject_id.to_string(),
-        tier: it.max_tier.to_string(),
-        mode: it.mode.to_string(),
-        actions: texts(&it.action_classes),
-        budget: it.budget.into(),
-        committed: (*committed).into(),
-        expires_at: output::time(it.expires_at),
-    });
-    let keys = in_force.human_keys.iter().map(|it| GovernedKey {
-        key: it.id().to_string(),
-        person: it.subject_id.to_string(),
-        device: it.platform.to_string(),
-        class: it.attestation_class.to_string(),
-        location: it.location().to_owned(),
-        revoked: it.revoked_at_optional.is_some(),
-    });
-    let grounds = in_force.grounds.iter().map(|it| GovernedGround {
-        ground: it.number.0.into(),
-        cause: it.cause.to_string(),
-    });
-    let deciders = deciders::of(in_force)
-        .into_iter()
-        .map(|it| GovernedDecider {
-            person: it.person.to_string(),
-            can_approve: it.can_approve,
-            may_be_absent: it.may_be_absent,
-            keys: (it.keys as u64).into(),
-            needs_second_key: it.needs_second_key,
-        });
-    Governed {
-        mode: in_force.epoch.active_mode.to_string(),
-        autonomy_epoch: in_force.epoch.autonomy_epoch.0.into(),
-        constitution_epoch: in_force.constitution.constitution_epoch.0.into(),
-        roster_epoch: in_force.roster.roster_epoch.0.into(),
-        persons_required: in_force.constitution.human_approvals_required.into(),
-        nodes: nodes.collect(),
-        subjects: in_force.subjects.iter().map(subject).collect(),
-        grants: grants.collect(),
-        human_keys: keys.collect(),
-        grounds: grounds.collect(),
-        deciders: deciders.collect(),
-    }
-}
-
-fn texts<T: ToString>(values: &[T]) -> Vec<String> {
-    values.iter().map(ToString::to_string).collect()
+pub(crate) async fn raise_level(common: &Common) -> Done {
+    let level = common.client("operator")?.raise_level().await?;
+    common.print(&level, |it| {
+        output::lines(&[("feature level", it.feature_level.to_string())])
+    })
 }
 
 fn text(rules: &Governed) -> String {
@@ -176,12 +114,13 @@ mod tests {
     use redlatch_types::records::AttestationClass;
 
     use super::*;
-    use crate::in_force::tests::of_new_organism;
 
     #[test]
     fn warns_about_a_person_on_whom_the_organism_depends() {
-        let mut rules = of_new_organism();
-        let shown = text(&answer(&rules));
+        let mut rules =
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+                .expect("a mode");
+        let shown = text(&Governed::from(&rules));
         assert!(
             shown.contains("PERSON    CAN APPROVE") && !shown.contains("warning"),
             "{shown}"
@@ -189,7 +128,7 @@ mod tests {
         for key in &mut rules.human_keys {
             key.attestation_class = AttestationClass::Platform;
         }
-        let shown = text(&answer(&rules));
+        let shown = text(&Governed::from(&rules));
         assert!(
             shown.contains("warning: deputy has one key; a person with one key is locked out"),
             "{shown}"
@@ -197,13 +136,13 @@ mod tests {
         rules
             .human_keys
             .retain(|it| it.subject_id.as_str() == "approver");
-        let shown = text(&answer(&rules));
+        let shown = text(&Governed::from(&rules));
         assert!(
             shown.contains("warning: without approver, nobody could decide"),
             "{shown}"
         );
         rules.human_keys.clear();
-        let shown = text(&answer(&rules));
+        let shown = text(&Governed::from(&rules));
         assert!(shown.contains("warning: no person can approve"), "{shown}");
     }
 }

@@ -1,34 +1,13 @@
-//! `redlatch intent`: freezes an action, withdraws an intent, lists the live ones, and shows what happened to one.
-//!
-//! An intent is a proposed action. The journal freezes it: from then on, its content can no longer change.
+//! `redlatch intent`.
 
-mod list;
-
-use std::path::Path;
+mod report;
 
 use clap::{Args, Subcommand};
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::nodes::Submitted;
-use redlatch_types::event::Accepted;
-use redlatch_types::records::{
-    ActionClass, ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, Ingress, LandPayload,
-    ProposalV1, RollbackPlan, Text, WithdrawalV1,
-};
-use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
-
-use crate::answer::{self, Decimal};
-use crate::client::{Client, Signer, Stamp, refused, unexpected_answer};
-use crate::git::Git;
-use crate::in_force::InForce;
-use crate::request::Request;
-use crate::{Common, Done, git, output, show};
-
-/// How long a command is valid, in state time.
-const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
-/// How long after COMMIT the effect may be claimed.
-const EFFECT_DEADLINE_MS: u64 = 60 * 60 * 1_000;
-/// The expected boundary and contract version of every proposal. This release has only one version of each.
-const FIRST_VERSION: u64 = 1;
+use redlatch_client::answer::{LiveIntent, LiveIntents, Submitted};
+use redlatch_client::intent::{self, NOT_WANTED};
+use redlatch_model::view::shorten;
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::{EventId, IntentDigest, Name, SubjectId};
 
 #[derive(Subcommand)]
 pub(crate) enum IntentCommand {
@@ -40,7 +19,7 @@ pub(crate) enum IntentCommand {
         #[arg(long, value_name = "DIGEST")]
         intent: IntentDigest,
         /// Reason for the withdrawal, for people.
-        #[arg(long, default_value = "not wanted any more")]
+        #[arg(long, default_value = NOT_WANTED)]
         reason: String,
         /// Event id of an earlier attempt: get its outcome instead of withdrawing again.
         #[arg(long, value_name = "HEX")]
@@ -80,200 +59,119 @@ pub(crate) struct Freeze {
     event_id: Option<EventId>,
 }
 
-pub(crate) async fn run(command: &IntentCommand, common: &Common) -> Done {
-    let client = Client::current(common, "agent").await?;
+impl From<Freeze> for intent::Freeze {
+    fn from(it: Freeze) -> intent::Freeze {
+        intent::Freeze {
+            repo: it.repo,
+            reference: it.reference,
+            old: it.old,
+            new: it.new,
+            executor: it.executor,
+            ttl: it.ttl,
+            event_id: it.event_id,
+        }
+    }
+}
+
+pub(crate) async fn run(command: IntentCommand, common: &Common) -> Done {
+    let client = common.client("agent")?;
     match command {
-        IntentCommand::Freeze(arguments) => freeze(&client, arguments, common).await,
+        IntentCommand::Freeze(it) => common.print(&client.freeze(&it.into()).await?, text),
         IntentCommand::Withdraw {
             intent,
             reason,
             event_id,
-        } => withdraw(&client, *intent, reason, *event_id, common).await,
-        IntentCommand::List => list::run(&client, common).await,
-        IntentCommand::Show { intent } => show::run(&client, *intent, common).await,
+        } => common.print(&client.withdraw(intent, &reason, event_id).await?, text),
+        IntentCommand::List => common.print_answered(&client.intents().await?, list_text),
+        IntentCommand::Show { intent } => common.print(&client.intent(intent).await?, report::of),
     }
 }
 
-async fn freeze(client: &Client, arguments: &Freeze, common: &Common) -> Done {
-    let (signer, in_force) = client.signer().await?;
-    let payload = ActionPayload::Land(land(arguments)?);
-    let digest = common.request_content.digest()?;
-    let (request, first) = client.request(&signer, arguments.event_id, digest).await?;
-    let submitted = match first {
-        Some(first) => first,
-        None => {
-            let executor = arguments.executor.clone();
-            let now = client.status().await?.record().state_time;
-            let proposal = proposal(&signer, &in_force, payload, executor, now)?;
-            submit(client, &signer, proposal, &request, arguments.ttl).await?
+fn text(answer: &Submitted) -> String {
+    let mut pairs = vec![
+        ("result", answer.result.clone()),
+        ("intent", answer.intent.to_string()),
+        ("event id", answer.event_id.to_string()),
+    ];
+    if let Some(position) = answer.position {
+        pairs.push(("position", position.to_string()));
+    }
+    output::lines(&pairs)
+}
+
+/// Most characters of a change in the table. JSON has the whole text.
+const CHANGE_CHARS_MAX: usize = 100;
+
+fn list_text(answer: &LiveIntents) -> String {
+    if answer.intents.is_empty() {
+        return "no live intents\n".to_owned();
+    }
+    let rows: Vec<Vec<String>> = answer.intents.iter().map(row).collect();
+    let headings = [
+        "INTENT",
+        "STAGE",
+        "DECIDED BY",
+        "APPROVALS",
+        "UNTIL",
+        "PROPOSER",
+        "RESOURCE",
+        "WHAT",
+    ];
+    output::table(&headings, &rows)
+}
+
+fn row(intent: &LiveIntent) -> Vec<String> {
+    let approvals = match intent.required {
+        // The journal drops the approvals once they have decided.
+        required if intent.waits_for_persons() => {
+            format!("{} of {required}", intent.approvers.len())
         }
+        _ => String::new(),
     };
-    print_submitted(submitted, request.event, common)
+    let change = format!("{}: {}", intent.action, intent.change);
+    vec![
+        intent.intent.clone(),
+        intent.stage.clone(),
+        intent.decided_by.clone(),
+        approvals,
+        intent.expires_at.clone(),
+        intent.proposer.clone(),
+        intent.resource.clone(),
+        shorten(change, CHANGE_CHARS_MAX),
+    ]
 }
 
-/// Freezes a proposal, based on the current version of its resource. It is valid for `ttl_s` seconds of state time.
-///
-/// # Errors
-/// [`Failure`] if no node answers. A refusal by the journal is not an error here.
-pub(crate) async fn submit(
-    client: &Client,
-    signer: &Signer,
-    mut proposal: ProposalV1,
-    request: &Request,
-    ttl_s: u64,
-) -> Result<Submitted, Failure> {
-    let resource = proposal.payload.resource().id();
-    let resource_state = client.ask(async |left| client.nodes.resource(resource, left).await);
-    let resource_state = resource_state.await?;
-    proposal.expected_store_version = resource_state.store_version;
-    let freeze = |stamp: &Stamp| {
-        let lifetime_ms = ttl_s.saturating_mul(1_000);
-        proposal.expires_at = stamp.state_time.saturating_add(lifetime_ms);
-        signer.freeze(stamp, request, &proposal)
-    };
-    let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, freeze);
-    submitted.await
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-async fn withdraw(
-    client: &Client,
-    intent: IntentDigest,
-    reason: &str,
-    event_id: Option<EventId>,
-    common: &Common,
-) -> Done {
-    let (signer, _) = client.signer().await?;
-    let digest = common.request_content.digest()?;
-    let (request, first) = client.request(&signer, event_id, digest).await?;
-    let withdrawal = WithdrawalV1 {
-        intent_digest: intent,
-        reason: Text::lossy(reason),
-    };
-    let submitted = match first {
-        Some(first) => first,
-        None => {
-            let withdraw = |stamp: &Stamp| signer.withdraw(stamp, &request, &withdrawal);
-            let submitted = client.submit_stamped(&signer, &request, COMMAND_TTL_MS, withdraw);
-            submitted.await?
+    fn intent(stage: &str) -> LiveIntent {
+        LiveIntent {
+            intent: "1a".repeat(32),
+            stage: stage.to_owned(),
+            decided_by: "HUMAN".to_owned(),
+            action: "land".to_owned(),
+            change: "from 0b to 1c".to_owned(),
+            resource: "demo refs/heads/m\u{430}in".to_owned(),
+            proposer: "agent".to_owned(),
+            risk: "low".to_owned(),
+            approvers: vec!["approver".to_owned()],
+            required: 2,
+            decliners: Vec::new(),
+            expires_at: output::time(0),
         }
-    };
-    print_submitted(submitted, request.event, common)
-}
+    }
 
-/// Prints the result of a command, or returns its refusal.
-pub(crate) fn print_submitted(submitted: Submitted, event: EventId, common: &Common) -> Done {
-    let (entry, leaves) = (submitted.entry, submitted.leaves.clone());
-    let accepted = submitted.accepted().map_err(refused)?;
-    let (result, intent) = match accepted {
-        Accepted::Frozen(digest) => ("frozen", digest.to_string()),
-        Accepted::Withdrawn(digest) => ("withdrawn", digest.to_string()),
-        other => return Err(unexpected_answer(&other)),
-    };
-    // A repeated command has no leaf of its own.
-    let position = (!leaves.is_empty()).then_some(leaves.start);
-    let answer = answer::Submitted {
-        result: result.to_owned(),
-        intent,
-        event_id: event.to_string(),
-        position: position.map(Decimal),
-        term: entry.map(|(term, _)| term.into()),
-        index: entry.map(|(_, index)| index.into()),
-    };
-    output::print(common.output, &answer, |answer| {
-        let mut pairs = vec![
-            ("result", answer.result.clone()),
-            ("intent", answer.intent.clone()),
-            ("event id", answer.event_id.clone()),
-        ];
-        if let Some(position) = answer.position {
-            pairs.push(("position", position.to_string()));
+    #[test]
+    fn shows_the_approvals_and_escapes_texts() {
+        let intents = vec![intent("frozen")];
+        let shown = list_text(&LiveIntents { intents });
+        let words = ["1 of 2", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
+        assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
+        for stage in ["committed", "void"] {
+            assert_eq!(row(&intent(stage))[3], "", "{stage}");
         }
-        output::lines(&pairs)
-    })?;
-    Ok(0)
-}
-
-fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
-    let usage = |text: String| Failure::new(ExitCode::Usage, text);
-    let object = |name: &str, text: &str| {
-        let bytes = hex::decode(text)
-            .ok()
-            .filter(|it| matches!(it.len(), 0 | 20 | 32));
-        let resolve = || {
-            let git = Git::in_folder(Path::new("."));
-            Some(git.resolve(text, git.format().ok()?).ok()?.bytes().to_vec())
-        };
-        bytes.or_else(resolve).map(Bytes).ok_or_else(|| {
-            usage(format!(
-                "--{name}: {text} is not a full object id, and no commit in the current folder"
-            ))
-            .hint(
-                "run this command in the repository, or give the full id that git rev-parse prints",
-            )
-        })
-    };
-    let reference = Text::new(&git::full_ref(&arguments.reference))
-        .map_err(|error| usage(format!("--ref: {error}")))?;
-    Ok(LandPayload {
-        resource: GitRef {
-            repository: arguments.repo.clone(),
-            reference,
-        },
-        old: object("old", &arguments.old)?,
-        new: object("new", &arguments.new)?,
-    })
-}
-
-/// Builds the proposal of a subject for an action at state time `now`. It names a grant only if the grant reaches the
-/// action. Without a grant, only persons can decide. The caller sets times and versions.
-///
-/// # Errors
-/// [`Failure`] if an external effect needs an executor and there is not exactly one.
-pub(crate) fn proposal(
-    signer: &Signer,
-    in_force: &InForce,
-    payload: ActionPayload,
-    executor: Option<SubjectId>,
-    now: u64,
-) -> Result<ProposalV1, Failure> {
-    let class = payload.class();
-    let grant = in_force.grant(&signer.subject.subject_id, &payload, now);
-    let realm = Name::new(payload.resource().realm())
-        .map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
-    let executor = match (class.is_external(), executor) {
-        (true, None) => Some(in_force.only_gate(&realm)?),
-        (_, named) => named,
-    };
-    let rollback = match class {
-        ActionClass::Land => RollbackPlan::MoveRefBack,
-        _ => RollbackPlan::FreezeRef,
-    };
-    Ok(ProposalV1 {
-        audience: realm,
-        applicable_grant_id: grant.map(AutonomyGrantV1::id),
-        executor_subject_id_optional: executor,
-        delegation_grant_digest_optional: None,
-        promotion_target_subject_id_optional: promoted(&payload),
-        payload,
-        expected_store_version: 0,
-        expected_boundary_version: FIRST_VERSION,
-        expected_contract_version: FIRST_VERSION,
-        evidence: Vec::new(),
-        rollback,
-        expires_at: 0,
-        effect_deadline_ms: EFFECT_DEADLINE_MS,
-        mission_id_optional: None,
-        ingress: Ingress::Cli,
-    })
-}
-
-/// The subject that a promotion would promote.
-fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
-    match payload {
-        ActionPayload::GrantChange(change) => match &**change {
-            GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-            GrantPayload::Demote(..) | GrantPayload::Revoke(_) => None,
-        },
-        _ => None,
+        let intents = Vec::new();
+        assert_eq!(list_text(&LiveIntents { intents }), "no live intents\n");
     }
 }

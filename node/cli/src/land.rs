@@ -1,53 +1,12 @@
-//! `redlatch land`: gets a commit decided, and then moves its branch.
-//!
-//! ```text
-//!   candidate, evidence ─▶ gate   FreezeIntent ─▶ journal ─▶ authorized ▸ prepared ▸ committed
-//!   content of Git LFS                                        │ each step read back
-//!   branch, with the intent ─▶ gate ◀─────────────────────────┘        effect reported
-//! ```
-//!
-//! A gate is the program in front of a git repository that moves a branch only for a committed intent. This command
-//! only proposes and pushes: the nodes decide, and the gate moves the branch. If the command gives up before COMMIT, it
-//! withdraws the intent.
+//! `redlatch land`.
 
-mod branch;
-mod decision;
-mod evidence;
-mod gate_claim;
-mod lfs;
-mod push;
-mod resume;
-
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::world::{self, Monotonic};
-use redlatch_types::records::{GitRef, LandPayload, OutcomeKind};
-use redlatch_types::{
-    Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId,
-};
-
-use crate::answer::{Decimal, Landed};
-use crate::client::{Client, Signer, refused, time_limit};
-use crate::git::{Git, GitError, ObjectFormat, ObjectId};
-use crate::in_force::InForce;
-use crate::output::note;
-use crate::request::Request;
-use crate::watch::{CommitLeaf, Watch};
-use crate::{Common, Done, mission, output};
-use decision::{Proposer, accepted_intent};
-use evidence::Evidence;
-
-/// How long to wait for COMMIT, and then for the gate, if there is no `--wait` and persons do not decide.
-const WAIT: Duration = Duration::from_secs(120);
-/// How long to wait for the gate's report after the push.
-const REPORT_WAIT: Duration = Duration::from_secs(10);
-/// First pause before a step is retried that an outage has prevented.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Longest pause between two pushes.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+use redlatch_client::{land, mission};
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
 
 /// What to land, and where. `--config` names the configuration of the proposing subject.
 #[derive(Args)]
@@ -91,321 +50,31 @@ pub(crate) struct Land {
     event_id: Option<EventId>,
 }
 
-/// The resolved arguments. They are checked against source repository, journal and branch before anything is sent.
-struct Plan<'a> {
-    /// The source repository.
-    git: Git,
-    source: &'a Path,
-    format: ObjectFormat,
-    /// Path or URL of the gated repository.
-    remote: &'a str,
-    land: LandPayload,
-    commit: ObjectId,
-    evidence: Vec<Evidence>,
-    executor: Option<&'a SubjectId>,
-    mission: Option<MissionNumber>,
-    start: Start,
-    /// What the command asks for. A repeat with the same event id must ask for the same.
-    request_digest: Digest,
-    /// The value of `--wait`.
-    wait: Option<Duration>,
-}
-
-/// Where a landing starts.
-enum Start {
-    /// With a new intent, on this version of the branch in the journal. If the version changes before COMMIT, the
-    /// landing is refused.
-    Freeze(Request, u64),
-    /// With the intent that an earlier attempt has frozen.
-    Resume(IntentDigest),
-}
-
-pub(crate) async fn run(arguments: &Land, common: &Common) -> Done {
-    let client = Client::current(common, "agent").await?;
-    let (signer, in_force) = client.signer().await?;
-    let plan = plan(arguments, &client, &signer, &in_force).await?;
-    note(&format!(
-        "landing commit {} on {} of {}",
-        plan.commit, plan.land.resource.reference, plan.land.resource.repository
-    ));
-    push_candidate(&client, &signer, &plan).await?;
-    if matches!(plan.start, Start::Freeze(..)) {
-        branch::check_moves_forward(&plan)?;
-    }
-    lfs::upload(&plan)?;
-    let proposer = Proposer {
-        client: &client,
-        signer: &signer,
-        in_force: &in_force,
-        plan: &plan,
-    };
-    let (mut watch, commit_leaf) = proposer.commit().await?;
-    let intent = watch.intent();
-    // The wait for COMMIT may have used up the deadline.
-    client.restart_deadline();
-    let transaction = commit_leaf.transaction;
-    let landed_at = match plan.start {
-        Start::Resume(_) => gate_claim::landed_at(&client, transaction).await,
-        Start::Freeze(..) => None,
-    };
-    let outcome = if let Some(position) = landed_at {
-        // Git refuses to push a commit again after a later landing.
-        Some((position, OutcomeKind::Done))
-    } else {
-        let until = Monotonic::now().plus(push_wait(&client, &plan, &watch, &commit_leaf));
-        push_branch(&plan, intent, until).await?;
-        gate_claim::check(&client, &plan.land.resource, transaction, until).await?;
-        note("pushed: the gate accepted it");
-        watch.outcome(REPORT_WAIT).await?
-    };
-    report(&plan, intent, &commit_leaf, outcome, common)
-}
-
-/// Checks the source repository, the journal and the branch.
-async fn plan<'a>(
-    arguments: &'a Land,
-    client: &Client,
-    signer: &Signer,
-    in_force: &InForce,
-) -> Result<Plan<'a>, Failure> {
-    let git = Git::in_folder(&arguments.source);
-    let format = git.format().map_err(no_source)?;
-    let commit = git.resolve(&arguments.commit, format)?;
-    git.commit(&commit, format)?;
-    let resource = GitRef {
-        repository: repository(arguments, signer)?,
-        reference: branch::name(&git, &arguments.reference)?,
-    };
-    // A repeat is the same request if commit and branch are the same, whatever names the user gave for them.
-    let mut content = [resource.to_canonical(), commit.bytes().to_vec()].concat();
-    content.extend(arguments.mission.iter().flat_map(|it| it.0.to_be_bytes()));
-    let request_digest = Digest::of(&content);
-    let request = client.request(signer, arguments.event_id, request_digest.into());
-    let (request, first) = request.await?;
-    let frozen = match first {
-        Some(first) => Some(accepted_intent(first, refused)?),
-        None => arguments.intent,
-    };
-    let (start, land) = if let Some(intent) = frozen {
-        // An earlier push may have moved the branch already, so its current head does not matter.
-        let land = resume::frozen_landing(client, intent, &resource, &commit).await?;
-        (Start::Resume(intent), land)
-    } else {
-        if let Some(mission) = arguments.mission {
-            mission::check_landing(client, mission, arguments.step, resource.id()).await?;
-        }
-        let (old, store_version) =
-            branch::state(client, &git, &arguments.repo, &resource, format).await?;
-        let land = LandPayload {
-            resource,
-            old: Bytes(old),
-            new: Bytes(commit.bytes().to_vec()),
-        };
-        (Start::Freeze(request, store_version), land)
-    };
-    let organism = client.genesis.organism_id();
-    let subjects = &in_force.subjects;
-    let evidence = evidence::read(&arguments.evidence, &land, organism, subjects)?;
-    Ok(Plan {
-        git,
-        source: &arguments.source,
-        format,
-        remote: &arguments.repo,
-        land,
-        commit,
-        evidence,
-        executor: arguments.executor.as_ref(),
+pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
+    let request = land::Land {
+        repo: arguments.repo,
+        repository: arguments.repository,
+        reference: arguments.reference,
+        commit: arguments.commit,
+        source: arguments.source,
+        evidence: arguments.evidence,
+        executor: arguments.executor,
         mission: arguments.mission,
-        start,
-        request_digest,
-        wait: arguments.wait.map(time_limit),
-    })
-}
-
-/// The failure of the first call of git in the source repository.
-fn no_source(error: GitError) -> Failure {
-    let failure = Failure::from(error);
-    match failure.hint {
-        Some(_) => failure,
-        None => failure.hint("run this command in a git repository, or name one with --source"),
-    }
-}
-
-fn repository(arguments: &Land, signer: &Signer) -> Result<Name, Failure> {
-    match (&arguments.repository, &signer.subject.scopes[..]) {
-        (Some(name), _) => Ok(name.clone()),
-        (None, [only]) => Ok(only.clone()),
-        (None, []) => Err(signer.no_repository()),
-        (None, _) => Err(Failure::new(
-            ExitCode::Usage,
-            "this subject may use several repositories: choose one with --repository",
-        )),
-    }
-}
-
-/// Pushes the candidate and its evidence to the gate, signed by this subject.
-async fn push_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<(), Failure> {
-    let scope = *client.status().await?.scope();
-    let repository = &plan.land.resource.repository;
-    for evidence in &plan.evidence {
-        let blob = push::store(&plan.git, &evidence.file)?;
-        let reference = evidence.reference();
-        push::create_ref_once(
-            &plan.git,
-            plan.remote,
-            &blob,
-            &reference,
-            |object| signer.seal(scope, &push::statement(repository, object)),
-            plan.format,
-        )?;
-    }
-    let reference = push::candidate_reference(&plan.commit);
-    push::create_ref_once(
-        &plan.git,
-        plan.remote,
-        &plan.commit,
-        &reference,
-        |object| signer.seal(scope, &push::statement(repository, object)),
-        plan.format,
-    )?;
-    note(&format!("candidate pushed to {reference}"));
-    Ok(())
-}
-
-fn resume_hint(intent: IntentDigest) -> String {
-    format!("continue with redlatch land … --intent {intent}")
-}
-
-/// How long an outage may delay the push. A decision of persons is worth the whole time that the gate has for it.
-fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
-    let default = match watch.is_for_persons() {
-        true => leaf.effect_time,
-        false => WAIT,
+        step: arguments.step,
+        intent: arguments.intent,
+        wait: arguments.wait.map(Duration::from_secs),
+        event_id: arguments.event_id,
     };
-    let wait = plan.wait.unwrap_or(default).max(client.deadline());
-    wait.min(leaf.effect_time)
-}
-
-/// Pushes the branch after COMMIT. A repeated push leads to the same claim, so the push is retried through an outage.
-async fn push_branch(
-    plan: &Plan<'_>,
-    intent: IntentDigest,
-    until: Monotonic,
-) -> Result<(), Failure> {
-    let reference = plan.land.resource.reference.as_str();
-    let (mut pause, mut last_reason) = (RETRY_PAUSE, String::new());
-    loop {
-        let pushed = push::landing(&plan.git, plan.remote, &plan.commit, reference, intent);
-        let Err(failure) = pushed else {
-            return Ok(());
-        };
-        let is_temporary = matches!(
-            failure.code,
-            ExitCode::Unavailable | ExitCode::Indeterminate
-        );
-        if !is_temporary || until.since(Monotonic::now()) <= pause {
-            return Err(after_commit(failure, intent));
-        }
-        if failure.text != last_reason {
-            note(&format!("retrying the push: {}", failure.text));
-        }
-        last_reason = failure.text;
-        world::sleep(pause).await;
-        pause = (pause * 2).min(RETRY_PAUSE_MAX);
-    }
-}
-
-/// Says how to go on after a failed push. The decision still counts, unless the gate has refused it.
-fn after_commit(failure: Failure, intent: IntentDigest) -> Failure {
-    let first = match failure.code {
-        ExitCode::Refused => return failure,
-        ExitCode::Unavailable | ExitCode::Indeterminate => {
-            "find the party that is down with redlatch status"
-        }
-        _ => failure.hint.as_deref().unwrap_or("remove that cause"),
-    };
-    let hint = format!(
-        "{first}; the decision still counts, so then {}",
-        resume_hint(intent)
-    );
-    failure.hint(hint)
-}
-
-fn report(
-    plan: &Plan<'_>,
-    intent: IntentDigest,
-    commit_leaf: &CommitLeaf,
-    outcome: Option<(u64, OutcomeKind)>,
-    common: &Common,
-) -> Done {
-    let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
-    let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
-    let commit_label = if failure.is_none() {
-        "landed"
-    } else {
-        "commit"
-    };
-    let answer = Landed {
-        intent: intent.to_string(),
-        transaction: commit_leaf.transaction.to_string(),
-        marker: commit_leaf.marker.0.into(),
-        position: commit_leaf.position.into(),
-        repository: plan.land.resource.repository.to_string(),
-        r#ref: plan.land.resource.reference.to_string(),
-        old: hex::encode(&plan.land.old.0),
-        new: plan.commit.to_string(),
-        outcome: outcome_word.to_owned(),
-        outcome_position: outcome.map(|(position, _)| Decimal(position)),
-    };
-    output::print(common.output, &answer, |answer| {
+    let landed = common.client("agent")?.land(&request).await;
+    let label = if landed.is_ok() { "landed" } else { "commit" };
+    common.print_result(landed, |answer| {
         output::lines(&[
-            (commit_label, answer.new.clone()),
+            (label, answer.new.clone()),
             ("ref", answer.r#ref.clone()),
-            ("intent", answer.intent.clone()),
+            ("intent", answer.intent.to_string()),
             ("marker", answer.marker.to_string()),
             ("position", answer.position.to_string()),
             ("outcome", answer.outcome.clone()),
         ])
-    })?;
-    failure.map_or(Ok(0), Err)
-}
-
-/// The failure for an outcome other than `done`. Git accepted the push, but something else has moved the branch since.
-fn outcome_failure(branch: &GitRef, intent: IntentDigest, outcome: OutcomeKind) -> Option<Failure> {
-    let GitRef {
-        repository,
-        reference,
-    } = branch;
-    let text = match outcome {
-        OutcomeKind::Done => return None,
-        OutcomeKind::Failed => {
-            format!("the gate reports that {reference} of {repository} is not at the commit")
-        }
-        OutcomeKind::OutcomeUnknown => {
-            format!("the gate cannot tell whether the commit landed on {reference} of {repository}")
-        }
-    };
-    let hint = format!("look at the branch, then run redlatch intent show {intent}");
-    Some(Failure::new(ExitCode::Error, text).hint(hint))
-}
-
-#[cfg(test)]
-mod tests {
-    use redlatch_types::records::Text;
-
-    use super::*;
-
-    #[test]
-    fn only_a_done_effect_is_a_success() {
-        let branch = GitRef {
-            repository: "repo".parse().expect("a name"),
-            reference: Text::lossy("refs/heads/main"),
-        };
-        let intent = IntentDigest(Digest::ZERO);
-        let exit_code = |outcome| outcome_failure(&branch, intent, outcome).map(|it| it.code);
-        assert_eq!(exit_code(OutcomeKind::Done), None);
-        for outcome in [OutcomeKind::Failed, OutcomeKind::OutcomeUnknown] {
-            assert_eq!(exit_code(outcome), Some(ExitCode::Error), "{outcome}");
-        }
-    }
+    })
 }

@@ -11,61 +11,33 @@
 
 #![forbid(unsafe_code)]
 
-mod answer;
+mod advice;
 mod approve;
-mod attest;
-mod bench;
-mod client;
-mod console;
-mod deciders;
-mod demo;
-mod describe;
-mod dev;
-mod doctor;
 mod effect;
-mod environment;
-mod escape;
-mod found;
-mod gate;
-mod git;
 mod governance;
-mod in_force;
-mod init;
 mod intent;
 mod journal;
 mod key;
 mod land;
 mod mission;
-mod node;
-mod output;
-mod pasted;
 mod propose;
 mod receipt;
-mod recover;
 mod red;
-mod request;
-mod restore;
-mod root;
-mod rosters;
-mod screen;
-mod show;
 mod snapshot;
 mod status;
-mod tail;
 mod trust_policy;
-mod watch;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use redlatch_link::exit::{self, Failure};
-use redlatch_link::private_memory;
-
-use output::Format;
-use request::RequestContent;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use redlatch_admin::found::{self, init};
+use redlatch_admin::{dev, doctor, node, recover, restore, root};
+use redlatch_client::{Failure, escape};
+use redlatch_lab::{bench, demo};
+use redlatch_link::{exit, private_memory};
+use redlatch_terminal::{CommandLine, Common, Done, pasted};
 
 /// Decide, record and stop actions that cannot be undone.
 #[derive(Parser)]
@@ -75,53 +47,6 @@ struct Arguments {
     common: Common,
     #[command(subcommand)]
     command: Command,
-}
-
-/// Options that every command accepts.
-#[derive(Args, Clone)]
-pub(crate) struct Common {
-    /// Client configuration file of the subject to act as (or set REDLATCH_CONFIG).
-    #[arg(long, global = true, value_name = "PATH")]
-    config: Option<PathBuf>,
-    /// Folder of a development organism. Its file clients/NAME/client.toml is used as the configuration.
-    #[arg(long, global = true, value_name = "DIR", env = "REDLATCH_DIR")]
-    dir: Option<PathBuf>,
-    /// Subject to act as, with --dir: agent, operator, runner, gate or the name of a person.
-    #[arg(id = "acting_as", long = "as", global = true, value_name = "NAME")]
-    subject: Option<String>,
-    /// Output format.
-    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table)]
-    output: Format,
-    /// Total time that the nodes may take for all their answers, in seconds.
-    #[arg(long, global = true, value_name = "SECONDS", default_value_t = 15)]
-    deadline: u64,
-    /// What the command asks for. Used to recognize a repeated command.
-    #[arg(skip)]
-    request_content: RequestContent,
-}
-
-impl Common {
-    /// Repeats `--dir` in the commands that a text suggests about missions, because the reader has several shells. The
-    /// variable for this option needs no repetition.
-    pub(crate) fn repeat_dir(&self, text: &str) -> String {
-        let variable = environment::text("REDLATCH_DIR");
-        let dir = self.dir.as_ref().and_then(|it| it.to_str());
-        let Some(dir) = dir.filter(|it| variable.as_deref() != Some(*it)) else {
-            return text.to_owned();
-        };
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-+".contains(it);
-        let dir = match dir.chars().all(is_plain) {
-            true => dir.to_owned(),
-            false => format!("'{}'", dir.replace('\'', r"'\''")),
-        };
-        let repeat = |text: String, command: &str| {
-            let found = format!("redlatch {command} ");
-            text.replace(&found, &format!("redlatch --dir {dir} {command} "))
-        };
-        ["mission", "land"]
-            .into_iter()
-            .fold(text.to_owned(), repeat)
-    }
 }
 
 #[derive(Subcommand)]
@@ -149,7 +74,7 @@ enum Command {
     /// Show the nodes, and everything that is stopped (exit code 2 if anything is stopped).
     Status,
     /// See what waits for a decision, decide and stop, in a browser on this computer.
-    Console(console::Console),
+    Console(redlatch_console::Console),
     /// Save the journal, and check what was saved.
     Snapshot {
         #[command(subcommand)]
@@ -180,7 +105,7 @@ enum Command {
     /// Approve a frozen intent as a person, with an authenticator.
     Approve(approve::Approve),
     /// Decline a frozen intent as a person, with an authenticator. The intent ends if too few persons remain.
-    Decline(approve::decline::Decline),
+    Decline(approve::Decline),
     /// Create a software authenticator for a person (development organisms only).
     Authenticator(approve::NewAuthenticator),
     /// Create signing keys; show, replace or regenerate the key of the four verifiers.
@@ -221,7 +146,7 @@ enum Command {
     /// Protect a git repository with a gate; run a check on a commit and sign the result.
     Gate {
         #[command(subcommand)]
-        command: gate::GateCommand,
+        command: redlatch_hooks::GateCommand,
     },
     /// Stop actions: raise RED, report signals, show what is stopped.
     Red {
@@ -251,7 +176,7 @@ fn arguments() -> Arguments {
     }
     match Arguments::from_arg_matches(&matches) {
         Ok(mut arguments) => {
-            arguments.common.request_content = RequestContent::of(&command, &matches);
+            arguments.common.command_line = CommandLine::of(&command, &matches);
             arguments
         }
         Err(error) => error.format(&mut command).exit(),
@@ -285,16 +210,13 @@ fn main() -> ExitCode {
 
 /// Prints a failure and returns its exit code. Some of its text may come from other processes.
 fn report(failure: &Failure) -> ExitCode {
-    let shown = Failure {
+    let shown = exit::Failure {
         code: failure.code,
         text: escape::lines(&failure.text),
         hint: failure.hint.as_deref().map(escape::lines),
     };
     shown.report()
 }
-
-/// The exit code of a command that has printed its answer, or the failure that ends it.
-type Done = Result<u8, Failure>;
 
 async fn run(arguments: Arguments) -> Done {
     let Arguments { common, command } = arguments;
@@ -307,30 +229,30 @@ async fn run(arguments: Arguments) -> Done {
         Command::Doctor(arguments) => doctor::run(&arguments, common.output).await,
         Command::Certificate { command } => found::renew::run(&command, common.output),
         Command::Status => status::run(&common).await,
-        Command::Console(arguments) => console::run(arguments, &common).await,
+        Command::Console(arguments) => redlatch_console::run(arguments, &common).await,
         Command::Snapshot { command } => snapshot::run(&command, &common).await,
         Command::Journal { command } => journal::run(&command, &common).await,
         Command::Receipt { command } => receipt::run(&command, &common).await,
         Command::TrustPolicy { command } => trust_policy::run(&command, &common).await,
-        Command::Intent { command } => intent::run(&command, &common).await,
-        Command::Propose(arguments) => propose::run(&arguments, &common).await,
-        Command::Approve(arguments) => approve::run(&arguments, &common).await,
-        Command::Decline(arguments) => approve::decline::run(&arguments, &common).await,
+        Command::Intent { command } => intent::run(command, &common).await,
+        Command::Propose(arguments) => propose::run(arguments, &common).await,
+        Command::Approve(arguments) => approve::approve(&arguments, &common).await,
+        Command::Decline(arguments) => approve::decline(arguments, &common).await,
         Command::Authenticator(arguments) => {
             approve::create_authenticator(&arguments, common.output)
         }
-        Command::Key { command } => key::run(&command, &common).await,
+        Command::Key { command } => key::run(command, &common).await,
         Command::Governance => governance::run(&common).await,
-        Command::Constitution => propose::constitution::show(&common).await,
-        Command::RaiseLevel => propose::level::run(&common).await,
+        Command::Constitution => governance::constitution(&common).await,
+        Command::RaiseLevel => governance::raise_level(&common).await,
         Command::Root { command } => root::run(&command, &common).await,
         Command::Recover { command } => recover::run(&command, &common).await,
         Command::Restore(arguments) => restore::run(&arguments, &common).await,
-        Command::Effect { command } => effect::run(&command, &common).await,
-        Command::Land(arguments) => land::run(&arguments, &common).await,
-        Command::Mission { command } => mission::run(&command, &common).await,
-        Command::Gate { command } => gate::run(&command, &common).await,
-        Command::Red { command } => red::run(&command, &common).await,
+        Command::Effect { command } => effect::run(command, &common).await,
+        Command::Land(arguments) => land::run(arguments, &common).await,
+        Command::Mission { command } => mission::run(command, &common).await,
+        Command::Gate { command } => redlatch_hooks::run(&command, &common).await,
+        Command::Red { command } => red::run(command, &common).await,
         Command::Demo(arguments) => demo::run(&arguments, &common).await,
         Command::Bench(arguments) => bench::run(&arguments, &common).await,
         Command::Node { command } => node::run(&command, &common).await,
@@ -410,7 +332,7 @@ mod tests {
             let withdraw = ["redlatch", "intent", "withdraw", "--intent", &id];
             let mut command = pasted::accept_pasted_ids(Arguments::command());
             let matches = command.try_get_matches_from_mut([&withdraw[..], options].concat());
-            RequestContent::of(&command, &matches.expect("valid"))
+            CommandLine::of(&command, &matches.expect("valid"))
         };
         assert_eq!(request(&[]), request(&["--deadline", "3", "-o", "json"]));
         assert_ne!(request(&[]), request(&["--reason", "wrong commit"]));

@@ -1,27 +1,11 @@
-//! `redlatch snapshot`: backups of the journal in folders. `redlatch journal` writes and reads the same folders.
-//!
-//! ```text
-//!   nodes ══ signed head, leaves ══▶ save ──▶ folder ──▶ verify: decide every leaf again, compare with the head
-//! ```
-//!
-//! Only the journal is saved. The stores of verifiers, sentinel and actuator must never go back in time.
+//! `redlatch snapshot`.
 
-pub(crate) mod folder;
-mod list;
-mod locate;
-pub(crate) mod progress;
-pub(crate) mod save;
-#[cfg(test)]
-pub(crate) mod tests;
-pub(crate) mod verify;
-mod writer;
-
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-
-use crate::{Common, Done};
-use save::Source;
+use redlatch_client::answer::{ListedJournal, ListedJournals};
+use redlatch_client::snapshot::{self, Save, Source};
+use redlatch_terminal::{Common, Done, output};
 
 #[derive(Subcommand)]
 pub(crate) enum SnapshotCommand {
@@ -48,13 +32,61 @@ pub(crate) enum SnapshotCommand {
 pub(crate) async fn run(command: &SnapshotCommand, common: &Common) -> Done {
     match command {
         SnapshotCommand::Save { folder, node } => {
-            let source = match node {
-                Some(node) => Source::Node(node),
-                None => Source::Checkpoint,
-            };
-            save::run(folder, source, common).await
+            let source = node.as_deref().map_or(Source::Checkpoint, Source::Node);
+            save(folder, source, common).await
         }
-        SnapshotCommand::Verify { folder } => verify::run(folder, common.output),
-        SnapshotCommand::List { folder } => list::run(folder, common.output),
+        SnapshotCommand::Verify { folder } => verify(folder, common),
+        SnapshotCommand::List { folder } => common.print(&snapshot::list(folder)?, list_text),
     }
+}
+
+pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> Done {
+    let request = Save::new(folder, source)?;
+    let (answer, head) = common.client("operator")?.save(request).await?;
+    common.print(&answer, |answer| {
+        output::lines(&[
+            ("journal", answer.origin.clone()),
+            (
+                "leaves",
+                format!("{} ({} new)", answer.leaves, answer.new_leaves),
+            ),
+            ("head", head.signatures()),
+            ("folder", answer.folder.clone()),
+        ])
+    })
+}
+
+pub(crate) fn verify(folder: &Path, common: &Common) -> Done {
+    let (answer, head) = snapshot::verify(folder, &output::reporter())?;
+    common.print(&answer, |answer| {
+        output::lines(&[
+            ("journal", answer.origin.clone()),
+            (
+                "leaves",
+                format!("{}, each follows from the leaves before it", answer.leaves),
+            ),
+            ("head", head.signatures()),
+            ("digest", answer.digest.clone()),
+        ])
+    })
+}
+
+fn list_text(answer: &ListedJournals) -> String {
+    let text = |it: &Option<String>| it.clone().unwrap_or_default();
+    let row = |it: &ListedJournal| {
+        let [leaves, history] = [it.leaves, it.history].map(|it| it.map(|it| it.to_string()));
+        let [signed_at, problem] = [&it.signed_at, &it.problem].map(text);
+        vec![
+            it.name.clone(),
+            text(&leaves),
+            text(&history),
+            signed_at,
+            problem,
+        ]
+    };
+    let rows: Vec<Vec<String>> = answer.journals.iter().map(row).collect();
+    output::table(
+        &["FOLDER", "LEAVES", "HISTORY", "SIGNED AT", "PROBLEM"],
+        &rows,
+    )
 }

@@ -1,30 +1,10 @@
-//! `redlatch trust-policy update`: updates a trust policy from its own roster to the current one.
-//!
-//! ```text
-//!   genesis ─▶ rosters, each proven by the previous one ◀─ roster changes, shown by any node
-//!   policy file: which of these rosters? ──▶ policy of the newest one ─▶ replaces the file atomically
-//! ```
-//!
-//! A trust policy lists the keys whose signatures make a receipt valid. They change with the roster, the list of nodes
-//! and verifiers. The nodes need not be trusted, because every roster change is verified here. A file that is newer
-//! than the proven rosters is not changed.
+//! `redlatch trust-policy`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::file::{self, Access};
-use redlatch_link::text;
-use redlatch_types::RosterEpoch;
-use redlatch_types::policy::{Group, Policy};
-use redlatch_types::roster_chain::RosterChain;
-
-use crate::answer::PolicyUpdated;
-use crate::client::Client;
-use crate::{Common, Done, output, receipt};
-
-/// Prefix of the line that names the roster of a policy file.
-const MARK: &str = "# roster ";
+use redlatch_client::answer::PolicyUpdated;
+use redlatch_terminal::{Common, Done, output};
 
 #[derive(Subcommand)]
 pub(crate) enum TrustPolicyCommand {
@@ -40,137 +20,9 @@ pub(crate) struct Update {
 }
 
 pub(crate) async fn run(command: &TrustPolicyCommand, common: &Common) -> Done {
-    let TrustPolicyCommand::Update(arguments) = command;
-    let mut client = Client::open(common, "operator")?;
-    let path = arguments.policy.clone();
-    let path = path.unwrap_or_else(|| client.policy_file().to_owned());
-    let old = receipt::policy(&path)?;
-    let mark = read_mark(&path)?;
-    client.follow().await?;
-    let update = prepare(&old, mark, client.rosters())?;
-    if update.policy != old || mark != Some(update.epoch) {
-        let text = format!("{MARK}{}\n{}", update.epoch, update.policy);
-        file::replace_file(&path, text.as_bytes(), Access::Public)?;
-    }
-    let answer = answer(&path, &old, &update);
-    output::print(common.output, &answer, text)?;
-    Ok(0)
-}
-
-/// The updated policy.
-#[derive(Debug, PartialEq, Eq)]
-struct Prepared {
-    epoch: RosterEpoch,
-    policy: Policy,
-}
-
-/// Why a policy is not updated. The file stays as it is.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum NotUpdated {
-    /// The nodes prove fewer roster changes than the file already includes.
-    #[error(
-        "the policy file is for roster {file}, but the nodes prove only rosters up to {proven}"
-    )]
-    NodesBehind {
-        /// Roster of the file.
-        file: RosterEpoch,
-        /// Newest proven roster.
-        proven: RosterEpoch,
-    },
-    /// The policy is for a later history of the journal than the nodes prove.
-    #[error("the policy file is for history {file}, but the nodes prove only history {proven}")]
-    EarlierHistory {
-        /// History of the file.
-        file: u64,
-        /// Newest proven history.
-        proven: u64,
-    },
-    /// The policy's keys belong to no roster of this organism, or the policy is for another journal.
-    #[error("{0}")]
-    NoKnownRoster(redlatch_types::roster_chain::PolicyMismatch),
-}
-
-impl From<NotUpdated> for Failure {
-    fn from(error: NotUpdated) -> Failure {
-        let failure = Failure::new(ExitCode::Refused, format!("refused: {error}"));
-        match error {
-            NotUpdated::NodesBehind { .. } | NotUpdated::EarlierHistory { .. } => failure.hint(
-                    "the nodes that answered are behind, or hide changes: try again when other nodes answer",
-            ),
-            NotUpdated::NoKnownRoster(_) => {
-                failure.hint("start from the trust policy that was published with this genesis")
-            }
-        }
-    }
-}
-
-fn prepare(
-    old: &Policy,
-    mark: Option<RosterEpoch>,
-    rosters: &RosterChain,
-) -> Result<Prepared, NotUpdated> {
-    let proven = rosters.epoch();
-    if let Some(file) = mark.filter(|file| *file > proven) {
-        return Err(NotUpdated::NodesBehind { file, proven });
-    }
-    let (file, known) = (old.origin(), rosters.origin());
-    if file.organism == known.organism && file.history > known.history {
-        return Err(NotUpdated::EarlierHistory {
-            file: file.history,
-            proven: known.history,
-        });
-    }
-    Ok(Prepared {
-        epoch: proven,
-        policy: rosters.policy(old).map_err(NotUpdated::NoKnownRoster)?,
-    })
-}
-
-/// The roster that the file names. A file published with a genesis, or written by hand, names none.
-fn read_mark(path: &Path) -> Result<Option<RosterEpoch>, Failure> {
-    let bytes = file::read_file(path)?;
-    let text = text::decode(&bytes)
-        .map_err(|error| Failure::new(ExitCode::Usage, format!("{}: {error}", path.display())))?;
-    let mut marks = text.lines().filter_map(|line| line.strip_prefix(MARK));
-    let Some(mark) = marks.next() else {
-        return Ok(None);
-    };
-    let epoch = mark.trim().parse().map(RosterEpoch);
-    epoch.map(Some).map_err(|_| {
-        let text = format!("{}: `{MARK}{mark}` is not a roster number", path.display());
-        Failure::new(ExitCode::Usage, text)
-    })
-}
-
-/// The number of required signatures, and the names of the members.
-fn group(group: &Group) -> String {
-    let labels: Vec<&str> = group.members.iter().map(|it| it.label.as_str()).collect();
-    format!("{} of {}", group.threshold, labels.join(" "))
-}
-
-fn answer(path: &Path, old: &Policy, update: &Prepared) -> PolicyUpdated {
-    let keys = |policy: &Policy| -> Vec<(String, String)> {
-        let groups = [Some(policy.nodes()), policy.witnesses()];
-        let members = groups.into_iter().flatten().flat_map(|it| &it.members);
-        members
-            .map(|it| (it.label.clone(), it.key.to_string()))
-            .collect()
-    };
-    let (before, after) = (keys(old), keys(&update.policy));
-    let labels_missing_in = |other: &[(String, String)], keys: &[(String, String)]| {
-        let new = keys.iter().filter(|it| !other.contains(it));
-        new.map(|(label, _)| label.clone()).collect()
-    };
-    PolicyUpdated {
-        policy: path.display().to_string(),
-        history: update.policy.origin().history.into(),
-        roster_epoch: update.epoch.0.into(),
-        changed: update.policy != *old,
-        nodes: group(update.policy.nodes()),
-        witnesses: update.policy.witnesses().map(group).unwrap_or_default(),
-        added: labels_missing_in(&before, &after),
-        removed: labels_missing_in(&after, &before),
-    }
+    let TrustPolicyCommand::Update(Update { policy }) = command;
+    let client = common.client("operator")?;
+    common.print(&client.update_trust_policy(policy.as_deref()).await?, text)
 }
 
 fn text(answer: &PolicyUpdated) -> String {

@@ -15,10 +15,12 @@
 //! says so. One node is enough to stop a push.
 
 mod ask;
+pub mod config;
 mod gate;
 pub mod hold_line;
 mod landing;
 pub mod planted;
+pub mod push;
 mod refusal;
 mod repository;
 pub mod rollbacks;

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use redlatch_ballot::messages::PublicKeyPackageV1;
 use redlatch_link::transport::{Dialer, Link, TransportError};
 use redlatch_link::{PeerIdentity, Role, client_type, world};
+pub use redlatch_model::settings::PartyAddresses;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
@@ -28,15 +29,6 @@ const WITNESS_DEADLINE: Duration = Duration::from_secs(2);
 
 type VerifierConnection = client_type!(VerifierClient);
 type SentinelConnection = client_type!(SentinelClient);
-
-/// Addresses of the verifiers and the sentinel.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PartyAddresses {
-    /// `host:port` of the verifiers, by name.
-    pub verifiers: BTreeMap<String, String>,
-    /// `host:port` of the sentinel.
-    pub sentinel: Option<String>,
-}
 
 /// The result of a call to a verifier.
 #[derive(Clone, Debug, PartialEq, Eq)]

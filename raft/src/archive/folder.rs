@@ -1,21 +1,12 @@
 //! The settings of a node's archive folder, and the problem that keeps the node from using it.
 
-use std::path::PathBuf;
-
 use tokio::sync::watch;
 
 use super::Archive;
 use crate::engine::{Engine, StorageFault};
 use crate::tile_folder::TileFolder;
 
-/// Where a node keeps the oldest leaves.
-#[derive(Clone, Debug)]
-pub struct ArchiveSettings {
-    /// A folder for this node alone.
-    pub folder: PathBuf,
-    /// Number of the newest leaves that always stay in the store.
-    pub keep_leaves: u64,
-}
+pub use redlatch_model::settings::ArchiveSettings;
 
 /// The archive folder as operators see it.
 #[derive(Debug)]

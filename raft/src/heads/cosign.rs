@@ -10,7 +10,7 @@
 //! signatures of other nodes.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redlatch_link::world;
 use redlatch_types::checkpoint::{Checkpoint, Origin};
@@ -18,53 +18,28 @@ use redlatch_types::event::Event;
 use redlatch_types::note::{KeyName, SignatureError, SignatureLine};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, TlogProof};
-use redlatch_types::records::{RosterNode, SafetyState};
-use redlatch_types::{Digest, RosterEpoch, SigningKey};
+use redlatch_types::records::SafetyState;
+use redlatch_types::{Digest, RosterEpoch};
 use tokio::sync::watch;
 
 use crate::archive::Archive;
 use crate::engine::{Engine, Family, StorageFault, framed, unframed};
+use crate::planted::Bug;
+use witnessed::Witnessed;
+
+pub use redlatch_model::settings::NodeSigningKeys;
+
 pub use crate::heads::{
     BadHead, CosignedHead, Fork, HeadCollector, HeadKeys, OwnTree, RosterStep, SignedHead,
 };
-use crate::planted::Bug;
 
 mod witnessed;
-
-use witnessed::Witnessed;
 
 /// Key in `Meta` of the last head that this node has signed: size u64, root.
 pub(crate) const LAST_SIGNED_KEY: &[u8] = b"cosign/last";
 
 /// Own heads that are kept for peers that lag.
 const RECENT_MAX: usize = 32;
-
-/// The three keys of a node.
-#[derive(Clone)]
-pub struct NodeSigningKeys {
-    /// Signs heads as the log.
-    pub log: Arc<SigningKey>,
-    /// Cosigns heads.
-    pub cosigner: Arc<SigningKey>,
-    /// Signs statuses and clock readings.
-    pub record: Arc<SigningKey>,
-}
-
-impl NodeSigningKeys {
-    /// Whether a roster names these keys for a node.
-    #[must_use]
-    pub fn are_of(&self, node: &RosterNode) -> bool {
-        node.log_key == self.log.public_key()
-            && node.cosigner_key == self.cosigner.public_key()
-            && node.record_key == self.record.public_key()
-    }
-}
-
-impl std::fmt::Debug for NodeSigningKeys {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("NodeSigningKeys")
-    }
-}
 
 /// Why this node signs no head with a new positive marker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! openraft's type configuration with its aliases, and the timing and size settings with their
 //! reasons. No other file of redlatch names a type parameter of openraft.
 
+pub use redlatch_model::settings::Timing;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -49,31 +50,6 @@ pub enum EntryOutcome {
     /// The batch was applied. There is one outcome per command, in the same order.
     #[serde(skip)]
     Applied(Arc<crate::log::applied::AppliedEntry>),
-}
-
-/// Heartbeat and election timing, in milliseconds of monotonic time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timing {
-    /// Interval between heartbeats. openraft also uses it as the deadline of one AppendEntries,
-    /// including the follower's fsync. So it must be well above the time of the slowest healthy
-    /// disk.
-    pub heartbeat_ms: u64,
-    /// Shortest wait after the leader's lease before a follower campaigns.
-    pub election_ms_min: u64,
-    /// Longest such wait. This is also the length of the leader's lease.
-    pub election_ms_max: u64,
-}
-
-impl Default for Timing {
-    fn default() -> Self {
-        // 200 ms leave room for a 1 MiB entry and one slow fsync. After a leader fails, its lease
-        // ends within 1 s, and the next election starts at most 1 s later.
-        Self {
-            heartbeat_ms: 200,
-            election_ms_min: 600,
-            election_ms_max: 1_000,
-        }
-    }
 }
 
 /// Most entries in one AppendEntries. `network` also limits the bytes.

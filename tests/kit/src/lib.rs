@@ -20,9 +20,12 @@
     reason = "tests always call the constructor"
 )]
 
+mod development;
+pub mod heads;
 pub mod history;
 pub mod journal;
 pub mod sentinel;
 pub mod tampers;
 
+pub use development::development_genesis;
 pub use journal::*;

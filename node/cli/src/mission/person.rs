@@ -1,22 +1,19 @@
-//! Answers of persons about a mission: `confirm`, `answer`, and `close` without success.
-//!
-//! The person signs digests of the texts that this module shows, with the same authenticator as for `redlatch approve`.
+//! `redlatch mission confirm`, `answer` and `close`.
 
 use std::io;
 
 use clap::Args;
-use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_client::Failure;
+use redlatch_client::mission::{self, Act, Prompt, parse_number, question};
+use redlatch_link::exit::ExitCode;
+use redlatch_terminal::output::{self, note};
+use redlatch_terminal::{Common, Done, screen};
 use redlatch_types::MissionNumber;
-use redlatch_types::records::{MissionActV1, MissionDecision, MissionDisposition};
+use redlatch_types::records::{MissionDecision, MissionDisposition};
 
-use super::brief::{text, usage};
-use super::facts::MissionFacts;
-use super::question::{self, Reading};
-use super::{AgentAct, parse_number, print_result};
-use crate::approve::Decider;
-use crate::client::Client;
-use crate::output::note;
-use crate::{Common, Done, output, screen};
+use super::AgentAct;
+use super::text::changed_text;
+use crate::approve::client_of_person;
 
 #[derive(Args)]
 pub(crate) struct Confirm {
@@ -50,7 +47,7 @@ pub(crate) struct Answer {
 #[derive(Args)]
 pub(crate) struct Close {
     #[command(flatten)]
-    act: AgentAct,
+    pub(super) act: AgentAct,
     /// How the mission ends: complete, failed, cancelled or superseded. Only its agent can complete it, and only a
     /// person can end it otherwise.
     #[arg(long, value_name = "OUTCOME", default_value = "complete")]
@@ -69,40 +66,23 @@ pub(crate) struct Close {
     yes: bool,
 }
 
-impl Close {
-    /// Whether a person ends the mission, and not its agent.
-    pub(super) fn is_by_person(&self) -> bool {
-        self.outcome != MissionDisposition::Complete
-    }
-
-    pub(super) fn act(&self) -> &AgentAct {
-        &self.act
-    }
-
-    /// The word for what the agent has done.
-    pub(super) fn result(&self) -> &'static str {
-        match self.draft {
-            true => "cancelled",
-            false => "completed",
-        }
-    }
-
-    /// The act of the agent that ends the mission.
-    pub(super) fn ending(&self) -> Result<MissionActV1, Failure> {
-        if self.draft {
-            return Ok(MissionActV1::Cancel);
-        }
-        let notes = self.notes.iter().map(|it| text("--note", it));
-        Ok(MissionActV1::Complete(notes.collect::<Result<_, _>>()?))
-    }
-}
-
 impl Answer {
     fn decision(&self) -> MissionDecision {
         match self.unblock {
             Some(branch) => MissionDecision::Unblock(branch),
             None if self.no => MissionDecision::Decline,
             None => MissionDecision::Approve,
+        }
+    }
+}
+
+impl Close {
+    /// What the agent does. `None` if a person ends the mission.
+    pub(super) fn ending(&self) -> Option<Act> {
+        match (self.outcome, self.draft) {
+            (MissionDisposition::Complete, true) => Some(Act::CancelDraft),
+            (MissionDisposition::Complete, false) => Some(Act::Complete(self.notes.clone())),
+            _ => None,
         }
     }
 }
@@ -118,18 +98,18 @@ pub(super) async fn answer(arguments: &Answer, common: &Common) -> Done {
     decide(mission, decision, &arguments.reason, yes, common).await
 }
 
+/// Ends a mission without success.
 pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
     if arguments.reason.trim().is_empty() {
-        return Err(usage(
-            "--reason is missing: say why the mission ends without success",
-        ));
+        let text = "--reason is missing: say why the mission ends without success";
+        return Err(Failure::new(ExitCode::Usage, text));
     }
     let decision = MissionDecision::Close(arguments.outcome);
     let (mission, yes) = (arguments.act.mission, arguments.yes);
     decide(mission, decision, &arguments.reason, yes, common).await
 }
 
-/// Shows the question, lets the person sign the answer, and submits it.
+/// Shows the question, and lets the person sign the answer.
 async fn decide(
     mission: MissionNumber,
     decision: MissionDecision,
@@ -137,41 +117,24 @@ async fn decide(
     yes: bool,
     common: &Common,
 ) -> Done {
-    let reason = text("--reason", reason)?;
-    let client = Client::current(common, "approver").await?;
-    let decider = Decider::new(&client, yes).await?;
-    let facts = MissionFacts::fetch(&client, mission).await?;
-    let mut answer = question::unsigned_answer(&facts, decision, reason)?;
-    note(&question_text(&facts, &answer.decision)?);
-    let (word, result) = question::words(&answer.decision);
-    let prompt = format!("type `{word}` to {word} as {}", decider.name());
-    if !yes && !screen::is_confirmed(&prompt, word)? {
-        let text = "not answered: nothing was signed";
-        return Err(Failure::new(ExitCode::Refused, text));
-    }
-    let scope = *client.status().await?.scope();
-    answer.assertion = decider.sign_value(&answer.to_sign(&scope))?;
-    let head = question::submit(&client, answer).await?;
-    print_result(mission, head, result, None, common)
-}
-
-/// What the person reads before they answer.
-fn question_text(mission: &MissionFacts, decision: &MissionDecision) -> Result<String, Failure> {
-    let mut reading = Reading::new(mission);
-    match decision {
-        MissionDecision::Confirm => reading.push_scope(mission)?,
-        // Before the mission opens, the question is whether to confirm it.
-        MissionDecision::Decline if mission.state.path.is_empty() => reading.push_scope(mission)?,
-        MissionDecision::Approve | MissionDecision::Decline | MissionDecision::Unblock(_) => {
-            reading.push_current(mission)?;
-        }
-        MissionDecision::Close(outcome) => reading.facts.push(("ends as", outcome.to_string())),
-    }
-    let columns = screen::columns(io::stderr());
-    let agent = mission.state.agent.as_str();
-    let framed = screen::frame(agent, &reading.free_texts(), columns);
-    let shown = output::lines(&reading.facts) + &framed;
-    Ok(shown.trim_end().to_owned())
+    let (word, _) = question::words(&decision);
+    let confirm = |prompt: &Prompt<'_>| {
+        let (reading, columns) = (&prompt.reading, screen::columns(io::stderr()));
+        let framed = screen::frame(prompt.agent.as_str(), &reading.free_texts(), columns);
+        note((output::lines(&reading.facts) + &framed).trim_end());
+        let question = format!("type `{word}` to {word} as {}", prompt.person);
+        Ok(yes || screen::is_confirmed(&question, word)?)
+    };
+    let request = mission::Answer {
+        mission,
+        decision,
+        reason: reason.to_owned(),
+    };
+    let client = client_of_person(yes, common)?;
+    common.print(
+        &client.answer_mission(&request, confirm).await?,
+        changed_text,
+    )
 }
 
 #[cfg(test)]
@@ -205,18 +168,18 @@ mod tests {
     }
 
     /// What the agent does. `None` if a person ends the mission, or if the options contradict each other.
-    fn ending(options: &[&str]) -> Option<MissionActV1> {
+    fn ending(options: &[&str]) -> Option<Act> {
         let words = [&["mission", "close", "m7"][..], options].concat();
         match Command::try_parse_from(words) {
-            Ok(Command::Close(it)) if !it.is_by_person() => it.ending().ok(),
+            Ok(Command::Close(it)) => it.ending(),
             _ => None,
         }
     }
 
     #[test]
     fn an_agent_completes_a_mission_or_cancels_its_draft() {
-        assert_eq!(ending(&[]), Some(MissionActV1::Complete(Vec::new())));
-        assert_eq!(ending(&["--draft"]), Some(MissionActV1::Cancel));
+        assert_eq!(ending(&[]), Some(Act::Complete(Vec::new())));
+        assert_eq!(ending(&["--draft"]), Some(Act::CancelDraft));
         assert_eq!(ending(&["--outcome", "cancelled"]), None);
         assert_eq!(ending(&["--draft", "--outcome", "failed"]), None);
         assert_eq!(ending(&["--draft", "--note", "none"]), None);

@@ -5,7 +5,7 @@ pub use redlatch_fakes::cluster::{Cluster, NodeBehaviour};
 use redlatch_journal::development::{self, Subject};
 use redlatch_journal::registry::PROOF_LEVEL;
 use redlatch_kit::{id, key, parties};
-use redlatch_node::view;
+use redlatch_model::view;
 use redlatch_types::records::{ActorKind, GenesisV1};
 
 /// Key of the enrolled runner.

@@ -2,6 +2,7 @@
 
 use futures::executor::block_on;
 use redlatch_journal::tree::Frontier;
+use redlatch_types::SigningKey;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::event::Event;
@@ -11,6 +12,7 @@ use redlatch_types::{
     AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch,
     Scope, merkle,
 };
+use std::sync::Arc;
 
 use super::*;
 use crate::apply::base::Beginning;

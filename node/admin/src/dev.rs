@@ -1,0 +1,499 @@
+//! `redlatch dev`: runs all processes of a development organism until it is stopped.
+//!
+//! Each process has its own keys and state. This command starts them, prints their addresses, writes their logs and
+//! stops them. If one process ends, the others continue, as in a real cluster. Ctrl-C or a closed terminal stops all of
+//! them. Closing only standard output stops nothing, so a script can read the addresses and let the processes run.
+
+mod child;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::answer::{self, Running};
+use redlatch_link::build_id::build_id_of;
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file;
+use redlatch_link::waiting::waiting_for;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::output::{self, Format};
+use redlatch_terminal::{Common, Done, check_not_copied};
+use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::found::init;
+use crate::services::{binary, page};
+
+pub use child::{Child, stop_now};
+
+/// Pause between two readiness checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Options of `redlatch dev`.
+#[derive(Args)]
+pub struct DevArguments {
+    /// Folder of the organism. If it is empty or does not exist, a new organism is created in it.
+    folder: PathBuf,
+    #[command(flatten)]
+    shape: init::Shape,
+    /// How long the processes may take to become ready, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    ready_within: u64,
+}
+
+/// A kind of process: its configuration file, made by `init --dev`, and its executable.
+struct ProcessKind {
+    role: &'static str,
+    /// Folder that contains the configuration file, or one subfolder for each process.
+    place: &'static str,
+    /// Name of the configuration file.
+    file: &'static str,
+    binary: &'static str,
+}
+
+/// How often a process is started again before the organism is ready.
+const RESTARTS_MAX: usize = 3;
+
+/// All kinds, in the order in which they are started.
+const PROCESS_KINDS: [ProcessKind; 4] = [
+    ProcessKind {
+        role: "node",
+        place: "nodes",
+        file: "node.toml",
+        binary: "redlatch-node",
+    },
+    ProcessKind {
+        role: "verifier",
+        place: "verifiers",
+        file: "verifier.toml",
+        binary: "redlatch-verifier",
+    },
+    ProcessKind {
+        role: "actuator",
+        place: "actuator",
+        file: "actuator.toml",
+        binary: "redlatch-actuator",
+    },
+    ProcessKind {
+        role: "sentinel",
+        place: "sentinel",
+        file: "sentinel.toml",
+        binary: "redlatch-sentinel",
+    },
+];
+
+/// A started process.
+pub struct Process {
+    /// Its name, such as n1.
+    pub name: String,
+    role: &'static str,
+    /// Its executable.
+    binary: PathBuf,
+    /// Its configuration file.
+    pub file: PathBuf,
+    /// Listen addresses in its configuration.
+    listen: BTreeMap<String, SocketAddr>,
+    /// Whether this is a node that must wait until the roster names it.
+    awaits_roster: bool,
+    /// The running process.
+    pub child: Child,
+}
+
+impl Process {
+    fn start(kind: &ProcessKind, name: &str, file: &Path, folder: &Path) -> Result<Self, Failure> {
+        let config = config::load(&Sources::none().file(file))?;
+        let binary = binary(kind.binary)?;
+        Ok(Process {
+            name: name.to_owned(),
+            role: kind.role,
+            file: file.to_owned(),
+            listen: listen(&config),
+            awaits_roster: config["number"].as_u64().is_some_and(|it| it > 0),
+            child: start_child(name, &binary, file, folder)?,
+            binary,
+        })
+    }
+
+    /// Starts the process again after it has ended.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process cannot be started.
+    pub fn restart(&mut self, folder: &Path) -> Result<(), Failure> {
+        self.child = start_child(&self.name, &self.binary, &self.file, folder)?;
+        Ok(())
+    }
+
+    /// Whether this process has ended and is not a node.
+    fn is_ended_party(&mut self) -> bool {
+        self.role != "node" && self.child.ended().is_some()
+    }
+
+    /// The address of one key in the `[listen]` section.
+    fn address(&self, key: &str) -> Result<SocketAddr, Failure> {
+        self.listen.get(key).copied().ok_or_else(|| {
+            let text = format!(
+                "`listen.{key}` is not set in the configuration of {}",
+                self.name
+            );
+            Failure::new(ExitCode::Usage, text)
+        })
+    }
+
+    /// Waits until the process is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process ends, or is not ready `within` this time.
+    pub async fn until_ready(&mut self, within: Duration) -> Result<(), Failure> {
+        let started = Monotonic::now();
+        let address = self.address("diagnostics")?;
+        let _waiting = waiting_for(format!("{}: http://{address}/readyz says why", self.name));
+        loop {
+            let (ready, page) = match page(address, "/readyz").await {
+                Ok((200, _)) => (true, String::new()),
+                Ok((_, page)) => (false, page),
+                Err(error) => (false, error.to_string()),
+            };
+            if ready {
+                return Ok(());
+            }
+            if let Some(failure) = self.child.failure(&self.name) {
+                return Err(failure);
+            }
+            if started.elapsed() > within {
+                let page = page.trim().replace('\n', "; ");
+                let text = format!("{} is not ready: {page}", self.name);
+                return Err(Failure::new(ExitCode::Unavailable, text)
+                    .hint(format!("see its log: {}", self.child.log().display())));
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Starts an executable of redlatch with its configuration file.
+fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<Child, Failure> {
+    let file = std::path::absolute(file).map_err(|error| {
+        let text = format!("cannot find {}: {error}", file.display());
+        Failure::new(ExitCode::Error, text)
+    })?;
+    let mut command = Command::new(binary);
+    // Start in the folder of the file, so that relative paths in it mean the same files everywhere.
+    command.current_dir(file.parent().unwrap_or(folder));
+    command.arg("--config").arg(&file);
+    Child::start(name, command, folder)
+}
+
+/// Runs `redlatch dev`.
+pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
+    let folder = &arguments.folder;
+    if init::is_empty(folder)? {
+        init::make(folder, &arguments.shape)?;
+        output::note(&format!("created a new organism in {}", folder.display()));
+    }
+    // Check that the folder contains an organism before changing anything in it.
+    nodes(folder)?;
+    init::warn();
+    let _lock = lock(folder)?;
+    let binary = binary("redlatch-node")?;
+    let mut processes = start(folder)?;
+    let ready = Duration::from_secs(arguments.ready_within);
+    // `false` if the user stops the command before all processes are ready.
+    let is_running = tokio::select! {
+        biased;
+        () = stopped() => Ok(false),
+        ready = supervise_until_ready(&mut processes, folder, ready) => ready.map(|()| true),
+    };
+    let is_running = match is_running {
+        Ok(true) => check_builds(folder, common, &binary).await.map(|()| true),
+        other => other,
+    };
+    let is_running = match is_running {
+        Ok(true) => print_running(folder, &processes, common.output).map(|_| true),
+        other => other,
+    };
+    let mut all_ended = false;
+    if let Ok(true) = is_running {
+        all_ended = watch(&mut processes).await;
+    }
+    output::note(&format!("stopping {} processes", processes.len()));
+    stop(&mut processes).await;
+    output::note("stopped");
+    is_running.map(|_| u8::from(all_ended))
+}
+
+/// Locks the folder, so that a second `redlatch dev` cannot start the same processes again.
+///
+/// # Errors
+/// [`Failure`] if another process uses the folder.
+pub(crate) fn lock(folder: &Path) -> Result<File, Failure> {
+    let run_folder = folder.join("run");
+    file::create_private_folder(&run_folder)?;
+    let path = run_folder.join("dev.lock");
+    let in_use = |error: &dyn std::fmt::Display| {
+        let text = format!("{} is in use: {error}", folder.display());
+        Failure::new(ExitCode::Unavailable, text)
+            .hint("another redlatch dev uses this folder: stop it first")
+    };
+    let file = File::create(&path).map_err(|error| in_use(&error))?;
+    file.try_lock().map_err(|error| in_use(&error))?;
+    Ok(file)
+}
+
+/// Starts all processes of the organism in `folder`.
+///
+/// # Errors
+/// [`Failure`] if a process cannot be started.
+pub fn start(folder: &Path) -> Result<Vec<Process>, Failure> {
+    start_kinds(folder, &PROCESS_KINDS)
+}
+
+/// Like [`start`], but starts no node.
+///
+/// # Errors
+/// As from [`start`].
+pub(crate) fn start_parties(folder: &Path) -> Result<Vec<Process>, Failure> {
+    start_kinds(folder, &PROCESS_KINDS[1..])
+}
+
+/// Asks processes to stop, and waits until all have ended.
+pub async fn stop(processes: &mut [Process]) {
+    child::stop(processes.iter_mut().map(|it| &mut it.child).collect()).await;
+}
+
+/// The configuration file of each node in `folder`, by name.
+///
+/// # Errors
+/// [`Failure`] if the folder has no organism.
+pub fn nodes(folder: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
+    configurations(folder, &PROCESS_KINDS[0])
+}
+
+fn start_kinds(folder: &Path, kinds: &[ProcessKind]) -> Result<Vec<Process>, Failure> {
+    let mut processes = Vec::new();
+    for kind in kinds {
+        for (name, file) in configurations(folder, kind)? {
+            check_not_copied(folder, &file)?;
+            processes.push(Process::start(kind, &name, &file, folder)?);
+        }
+    }
+    Ok(processes)
+}
+
+/// Names and configuration files of all processes of one kind.
+fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, PathBuf>, Failure> {
+    let folder_of_kind = folder.join(kind.place);
+    let only_file = folder_of_kind.join(kind.file);
+    if only_file.is_file() {
+        return Ok(BTreeMap::from([(kind.role.to_owned(), only_file)]));
+    }
+    let unreadable = |error: std::io::Error| {
+        let text = format!("{} contains no organism: {error}", folder.display());
+        Failure::new(ExitCode::Usage, text).hint("create one with redlatch init --dev DIR")
+    };
+    let found = std::fs::read_dir(&folder_of_kind)
+        .map_err(unreadable)?
+        .filter_map(|entry| {
+            let entry = entry.ok()?;
+            let file = entry.path().join(kind.file);
+            let name = entry.file_name().into_string().ok()?;
+            file.is_file().then_some((name, file))
+        });
+    Ok(found.collect())
+}
+
+/// Reads the `[listen]` section of a configuration file. The process itself checks the rest.
+fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
+    let section = config["listen"].as_object().into_iter().flatten();
+    let address = |(key, value): (&String, &serde_json::Value)| {
+        Some((key.clone(), value.as_str()?.parse().ok()?))
+    };
+    section.filter_map(address).collect()
+}
+
+/// Waits until every process is ready. Verifiers, sentinel and actuator end when they learn of an act of the root, so
+/// this function starts them again, as a service manager would.
+async fn supervise_until_ready(
+    processes: &mut [Process],
+    folder: &Path,
+    within: Duration,
+) -> Result<(), Failure> {
+    let started = Monotonic::now();
+    let mut restarts = vec![0; processes.len()];
+    while let Err(failure) = until_ready(processes, within.saturating_sub(started.elapsed())).await
+    {
+        let Some(index) = processes.iter_mut().position(Process::is_ended_party) else {
+            return Err(failure);
+        };
+        let process = &mut processes[index];
+        restarts[index] += 1;
+        if restarts[index] > RESTARTS_MAX {
+            return Err(process.child.failure(&process.name).unwrap_or(failure));
+        }
+        output::note(&format!("{} stopped; starting it again", process.name));
+        process.restart(folder)?;
+    }
+    Ok(())
+}
+
+/// Waits until every process is ready, except nodes that the roster does not name yet. Fails as soon as a verifier, the
+/// sentinel or the actuator ends, because the others may wait for it.
+async fn until_ready(processes: &mut [Process], within: Duration) -> Result<(), Failure> {
+    let started = Monotonic::now();
+    for index in 0..processes.len() {
+        let mut others: Vec<&mut Process> = processes.iter_mut().collect();
+        let process = others.remove(index);
+        if process.awaits_roster {
+            output::note(&format!(
+                "{} is waiting until the roster names it",
+                process.name
+            ));
+            continue;
+        }
+        tokio::select! {
+            biased;
+            failure = failure_of_a_party(others) => return Err(failure),
+            ready = process.until_ready(within.saturating_sub(started.elapsed())) => ready?,
+        }
+        output::note(&format!("{} is ready", process.name));
+    }
+    Ok(())
+}
+
+/// Waits until one of these processes ends that is not a node.
+async fn failure_of_a_party(mut processes: Vec<&mut Process>) -> Failure {
+    processes.retain(|it| it.role != "node");
+    loop {
+        if let Some(failure) = processes
+            .iter_mut()
+            .find_map(|it| it.child.failure(&it.name))
+        {
+            return failure;
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Checks that the running nodes are from the same build as the executable that was started.
+async fn check_builds(folder: &Path, common: &Common, binary: &Path) -> Result<(), Failure> {
+    let file = build_id_of(binary).map_err(|error| {
+        Failure::new(
+            ExitCode::Error,
+            format!("cannot read {}: {error}", binary.display()),
+        )
+    })?;
+    let common = Common {
+        config: None,
+        dir: Some(folder.to_owned()),
+        subject: None,
+        ..common.clone()
+    };
+    let client = common.client("operator")?;
+    for member in client.nodes.members() {
+        let status = client.nodes.cluster(&member.name, client.left()).await?;
+        if status.build_id != file {
+            let text = format!(
+                "{} runs a different build than {}",
+                member.name,
+                binary.display()
+            );
+            return Err(Failure::new(ExitCode::Error, text)
+                .hint("another process is already running on this folder: stop it first"));
+        }
+    }
+    Ok(())
+}
+
+fn print_running(
+    folder: &Path,
+    processes: &[Process],
+    format: Format,
+) -> Result<output::Reader, Failure> {
+    let process_answer = |it: &Process| answer::Process {
+        name: it.name.clone(),
+        role: it.role.to_owned(),
+        pid: it.child.pid(),
+        log: it.child.log().display().to_string(),
+        listen: it
+            .listen
+            .iter()
+            .map(|(key, address)| (key.clone(), address.to_string()))
+            .collect(),
+    };
+    let (nodes, parties): (Vec<_>, Vec<_>) = processes.iter().partition(|it| it.role == "node");
+    let answer = Running {
+        ready: true,
+        folder: folder.display().to_string(),
+        nodes: nodes.into_iter().map(process_answer).collect(),
+        parties: parties.into_iter().map(process_answer).collect(),
+    };
+    output::print(format, &answer, |_| {
+        let rows: Vec<Vec<String>> = processes
+            .iter()
+            .map(|it| {
+                let listens = it.listen.iter();
+                let addresses = listens.map(|(key, address)| format!("{key} {address}"));
+                vec![
+                    it.name.clone(),
+                    it.role.to_owned(),
+                    it.child.pid().to_string(),
+                    addresses.collect::<Vec<_>>().join(", "),
+                    it.child.log().display().to_string(),
+                ]
+            })
+            .collect();
+        let table = output::table(&["NAME", "ROLE", "PID", "LISTENS", "LOG"], &rows);
+        let dir = folder.display();
+        format!("{table}\nready; try `redlatch --dir {dir} status`. Ctrl-C stops all processes.\n")
+    })
+}
+
+/// Reports each process that ends. Returns `true` once all have ended, `false` when the user stops the command.
+async fn watch(processes: &mut [Process]) -> bool {
+    let watching = async {
+        loop {
+            let mut running = 0;
+            for process in processes.iter_mut() {
+                match process.child.newly_ended() {
+                    Some(how) => {
+                        output::note(&format!(
+                            "{} stopped ({how}); the others continue",
+                            process.name
+                        ));
+                    }
+                    None => running += usize::from(process.child.ended().is_none()),
+                }
+            }
+            if running == 0 {
+                output::note("all processes have stopped");
+                return;
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stopped() => false,
+        () = watching => true,
+    }
+}
+
+/// Waits until the user stops the command, or closes its terminal.
+pub async fn stopped() {
+    // Without a handler, the signal ends this process by itself.
+    let hangup = async {
+        match signal(SignalKind::hangup()) {
+            Ok(mut hangup) => drop(hangup.recv().await),
+            Err(_) => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        biased;
+        () = world::stop_signal() => {}
+        () = hangup => {}
+    }
+}

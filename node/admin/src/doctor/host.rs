@@ -1,0 +1,352 @@
+//! Gathers the facts about one configuration: its files, its folder, its addresses and its process. Changes nothing.
+
+use std::error::Error;
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+use std::{fs, io};
+
+use redlatch_client::Failure;
+use redlatch_link::config::ENV_PREFIX;
+use redlatch_link::exit::{ExitCode, ProcessError};
+use redlatch_link::transport::Credentials;
+use redlatch_link::{file, keys, setup, world};
+use redlatch_types::OrganismId;
+use tokio::process::Command;
+
+use super::configuration::Configuration;
+use super::judge::{
+    DataFacts, FailedCheck, HostFacts, Listener, ListenerState, Readiness, StartCheck,
+};
+use crate::services;
+
+/// Timeout of `config check`.
+const START_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Checks the files of a configuration, and its addresses. Returns the credentials if they can be used.
+pub(super) fn inspect(configuration: &Configuration) -> (HostFacts, Option<Credentials>) {
+    let mut failed = secrets(configuration);
+    let credentials = match Credentials::load(&configuration.tls) {
+        Ok(credentials) => Some(credentials),
+        Err(error) => {
+            failed.push(failure(error));
+            None
+        }
+    };
+    if let Some(credentials) = &credentials {
+        failed.extend(wrong_role(configuration, credentials));
+    }
+    failed.extend(records(configuration));
+    let data = configuration.file(configuration.kind.data);
+    let facts = HostFacts {
+        place: configuration.kind.file.to_owned(),
+        service: configuration.kind.service,
+        failed,
+        certificate: credentials.as_ref().map(Credentials::validity),
+        data: data.map(|path| data_facts(&path, configuration.kind.service)),
+        listeners: listeners(configuration),
+        readiness: None,
+        start: None,
+    };
+    (facts, credentials)
+}
+
+fn failure<E: ProcessError + 'static>(error: E) -> FailedCheck {
+    FailedCheck {
+        denied: is_denied(&error),
+        failure: error.into(),
+    }
+}
+
+/// Whether the reason is that this account has no right to read a file.
+fn is_denied(error: &(dyn Error + 'static)) -> bool {
+    let mut next = Some(error);
+    while let Some(error) = next {
+        let system = error.downcast_ref::<io::Error>();
+        if system.is_some_and(|it| it.kind() == io::ErrorKind::PermissionDenied) {
+            return true;
+        }
+        next = error.source();
+    }
+    false
+}
+
+/// Checks that the signing keys and the passphrase exist, and that only their owner can read them.
+fn secrets(configuration: &Configuration) -> Vec<FailedCheck> {
+    let check = |(key, path): (String, PathBuf)| match key.as_str() {
+        "share_passphrase" => file::read_private(&path).err().map(failure),
+        _ => keys::load_key(&path).err().map(failure),
+    };
+    let secrets = configuration.secrets().into_iter();
+    secrets.filter_map(check).collect()
+}
+
+fn wrong_role(configuration: &Configuration, credentials: &Credentials) -> Option<FailedCheck> {
+    let identity = credentials.identity();
+    if configuration.kind.roles.contains(&identity.role) {
+        return None;
+    }
+    let text = format!(
+        "the certificate belongs to {}, which cannot use {}",
+        identity.short(),
+        configuration.kind.file
+    );
+    Some(FailedCheck {
+        failure: Failure::new(ExitCode::Usage, text)
+            .hint("install the certificate that was issued for this process"),
+        denied: false,
+    })
+}
+
+/// Checks that genesis, trust policy and `tls.organism` belong to the same organism.
+fn records(configuration: &Configuration) -> Vec<FailedCheck> {
+    let mut failed = Vec::new();
+    let mut organisms = Vec::new();
+    if let Some(path) = configuration.file("genesis") {
+        match setup::read_genesis(&path) {
+            Ok(genesis) => organisms.push(("genesis", genesis.record().organism_id())),
+            Err(error) => failed.push(failure(error)),
+        }
+    }
+    if let Some(path) = configuration.file("policy") {
+        match setup::read_policy(&path) {
+            Ok(policy) => organisms.push(("trust policy", policy.origin().organism)),
+            Err(error) => failed.push(failure(error)),
+        }
+    }
+    if let Ok(organism) = configuration.tls.organism.parse::<OrganismId>() {
+        organisms.push(("tls.organism", organism));
+    }
+    for pair in organisms.windows(2) {
+        let [(name, organism), (other_name, other)] = pair else {
+            continue;
+        };
+        if organism != other {
+            let text = format!("{name} is of organism {organism}, but {other_name} of {other}");
+            failed.push(FailedCheck {
+                failure: Failure::new(ExitCode::Usage, text)
+                    .hint("run `redlatch install` with the bundle of the right organism"),
+                denied: false,
+            });
+        }
+    }
+    failed
+}
+
+fn data_facts(path: &Path, service: Option<&'static str>) -> DataFacts {
+    let mut facts = DataFacts {
+        path: path.to_owned(),
+        ..DataFacts::default()
+    };
+    let found = fs::metadata(path).ok();
+    facts.is_blocked = found.as_ref().is_some_and(|it| !it.is_dir());
+    // The folder of a tool has little in it, and belongs to the person who uses it.
+    let Some(account) = service else {
+        return facts;
+    };
+    let accounts = fs::read_to_string("/etc/passwd").unwrap_or_default();
+    if let (Some(found), Some(ids)) = (&found, ids_of(&accounts, account)) {
+        let may = may_write((found.uid(), found.gid()), found.mode(), ids);
+        facts.refused_account = (!may).then(|| account.to_owned());
+    }
+    let existing = path.ancestors().find(|it| it.exists());
+    if let Some(existing) = existing.and_then(|it| it.canonicalize().ok()) {
+        let space = rustix::fs::statvfs(&existing).ok();
+        facts.free_bytes = space.map(|it| it.f_bavail.saturating_mul(it.f_frsize));
+        let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+        facts.file_system = file_system(&mounts, &existing);
+    }
+    facts
+}
+
+/// User and group of an account, from the text of `/etc/passwd`.
+fn ids_of(accounts: &str, name: &str) -> Option<(u32, u32)> {
+    let mut lines = accounts.lines().map(|line| line.split(':'));
+    let mut fields = lines.find_map(|mut it| (it.next() == Some(name)).then_some(it))?;
+    let user = fields.nth(1)?.parse().ok()?;
+    Some((user, fields.next()?.parse().ok()?))
+}
+
+/// Whether an account may create files in a folder. Both are given as user and group.
+fn may_write(owner: (u32, u32), mode: u32, account: (u32, u32)) -> bool {
+    let shift = match account {
+        (0, _) => return true,
+        (user, _) if user == owner.0 => 6,
+        (_, group) if group == owner.1 => 3,
+        _ => 0,
+    };
+    (mode >> shift) & 0o3 == 0o3
+}
+
+/// The type of the file system that has a path, from the text of `/proc/self/mounts`.
+fn file_system(mounts: &str, path: &Path) -> Option<String> {
+    let mounts = mounts.lines().filter_map(|line| {
+        let mut fields = line.split(' ').skip(1);
+        let place = fields.next()?.replace("\\040", " ");
+        let name = fields.next()?.to_owned();
+        path.starts_with(&place).then_some((place.len(), name))
+    });
+    // A later mount hides an earlier one at the same place.
+    mounts.max_by_key(|(length, _)| *length).map(|it| it.1)
+}
+
+fn listeners(configuration: &Configuration) -> Vec<Listener> {
+    let state = |address: &str| match address.parse::<SocketAddr>() {
+        Err(error) => ListenerState::Unusable(error.to_string()),
+        Ok(address) => match TcpListener::bind(address) {
+            Ok(_) => ListenerState::Free,
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => ListenerState::Taken,
+            Err(error) => ListenerState::Unusable(error.to_string()),
+        },
+    };
+    let listeners = configuration.listeners().into_iter();
+    listeners
+        .map(|(name, address)| Listener {
+            state: state(&address),
+            name,
+            address,
+        })
+        .collect()
+}
+
+/// Asks the process whether it is ready, and whether it could start.
+pub(super) async fn ask(configuration: &Configuration) -> (Option<Readiness>, Option<StartCheck>) {
+    futures::join!(readiness(configuration), start_check(configuration))
+}
+
+/// Asks the process of a configuration whether it is ready. `None` if no address is configured.
+async fn readiness(configuration: &Configuration) -> Option<Readiness> {
+    let listeners = configuration.listeners();
+    let (_, address) = listeners.iter().find(|(name, _)| name == "diagnostics")?;
+    let address = address.parse::<SocketAddr>().ok()?;
+    if !address.ip().is_loopback() {
+        return Some(Readiness::Silent(format!(
+            "{address} is no loopback address"
+        )));
+    }
+    Some(match services::page(address, "/readyz").await {
+        Ok((_, page)) => Readiness::Page(page),
+        Err(error) => Readiness::Silent(error.to_string()),
+    })
+}
+
+/// Runs `config check` of the service, which reports the error that would stop the start.
+async fn start_check(configuration: &Configuration) -> Option<StartCheck> {
+    let service = configuration.kind.service?;
+    let not_run = |text: String| {
+        let failure = Failure::new(ExitCode::Error, text);
+        StartCheck::NotRun(failure.hint(format!(
+            "run `{service} --config {} config check`",
+            configuration.path.display()
+        )))
+    };
+    let binary = match services::binary(service) {
+        Ok(binary) => binary,
+        Err(failure) => return Some(StartCheck::NotRun(failure)),
+    };
+    let mut command = Command::new(binary);
+    // These variables are meant for this command.
+    let own_variables = std::env::vars_os().map(|(name, _)| name);
+    for name in own_variables.filter(|name| name.to_string_lossy().starts_with(ENV_PREFIX)) {
+        command.env_remove(name);
+    }
+    command
+        .arg("--config")
+        .arg(&configuration.path)
+        .args(["config", "check"])
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    Some(
+        match world::timeout(START_CHECK_TIMEOUT, command.output()).await {
+            Ok(Ok(output)) if output.status.success() => {
+                passed(&String::from_utf8_lossy(&output.stdout))
+            }
+            Ok(Ok(output)) => {
+                StartCheck::Refused(reported(&String::from_utf8_lossy(&output.stderr)))
+            }
+            Ok(Err(error)) => not_run(format!("cannot run {service}: {error}")),
+            Err(late) => not_run(format!("{service} config check: {late}")),
+        },
+    )
+}
+
+/// Reads what a successful `config check` has printed.
+fn passed(text: &str) -> StartCheck {
+    let warnings: Vec<&str> = text
+        .lines()
+        .filter_map(|it| it.strip_prefix("warning: "))
+        .collect();
+    match warnings.is_empty() {
+        true => StartCheck::Passed,
+        false => StartCheck::Warned(
+            Failure::new(ExitCode::Error, warnings.join("; "))
+                .hint("correct the setting; the root must pin changed rules of the sentinel"),
+        ),
+    }
+}
+
+/// Reads the failure that a process has printed: see [`Failure`].
+fn reported(text: &str) -> Failure {
+    let text = text.trim();
+    let text = text.split_once("error: ").map_or(text, |(_, rest)| rest);
+    match text.split_once("\n hint: ") {
+        Some((what, hint)) => Failure::new(ExitCode::Error, what).hint(hint),
+        None => Failure::new(ExitCode::Error, text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_a_printed_failure() {
+        let failure =
+            Failure::new(ExitCode::Error, "port 7400 is taken").hint("stop the other one");
+        assert_eq!(reported(&format!("{failure}\n")), failure);
+        assert_eq!(reported("killed\n").text, "killed");
+    }
+
+    #[test]
+    fn finds_the_account_and_its_rights() {
+        let accounts = "root:x:0:0::/:/bin/sh\nredlatch-node:x:990:991::/:/sbin/nologin\n";
+        assert_eq!(ids_of(accounts, "redlatch-node"), Some((990, 991)));
+        assert_eq!(ids_of(accounts, "redlatch"), None);
+        assert!(may_write((990, 0), 0o700, (990, 991)));
+        assert!(may_write((0, 991), 0o770, (990, 991)));
+        assert!(!may_write((0, 991), 0o707, (990, 991)));
+        assert!(!may_write((0, 0), 0o755, (990, 991)));
+        assert!(may_write((990, 0), 0o000, (0, 0)));
+    }
+
+    #[test]
+    fn finds_the_file_system_of_the_longest_mount_point() {
+        let mounts =
+            "/dev/a / ext4 rw 0 0\ntmpfs /run tmpfs rw 0 0\nhost:/x /var/lib nfs4 rw 0 0\n";
+        let of = |path: &str| file_system(mounts, Path::new(path));
+        assert_eq!(of("/var/lib/redlatch").as_deref(), Some("nfs4"));
+        assert_eq!(of("/var/library").as_deref(), Some("ext4"));
+        assert_eq!(of("/run").as_deref(), Some("tmpfs"));
+    }
+
+    #[test]
+    fn recognizes_a_missing_right_behind_other_errors() {
+        let denied = |kind| {
+            let source = io::Error::from(kind);
+            let (verb, path) = ("read", "log.key".into());
+            let error = file::FileError::Io { verb, path, source };
+            is_denied(&keys::KeyError::File(error))
+        };
+        assert!(denied(io::ErrorKind::PermissionDenied));
+        assert!(!denied(io::ErrorKind::StorageFull));
+    }
+
+    #[test]
+    fn reports_the_warnings_of_a_check_that_passes() {
+        assert!(matches!(passed("ok: n1\n"), StartCheck::Passed));
+        let warned = passed("ok: n1\nwarning: no effect\n");
+        assert!(matches!(warned, StartCheck::Warned(it) if it.text == "no effect"));
+    }
+}

@@ -1,0 +1,383 @@
+//! Turns facts about a host into findings, each with one next step. Pure: it asks nothing and changes nothing.
+
+use std::path::PathBuf;
+
+use redlatch_client::Failure;
+use redlatch_client::answer::{Severity, Trouble};
+use redlatch_link::validity::{Health, Validity};
+use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
+
+/// Less free space than this needs attention.
+const FREE_BYTES_MIN: u64 = 1 << 30;
+/// File systems that forget at a restart, and those of other machines. Both can lose what a process has promised.
+const UNSAFE_FILE_SYSTEMS: [&str; 10] = [
+    "tmpfs",
+    "ramfs",
+    "overlay",
+    "nfs",
+    "nfs4",
+    "cifs",
+    "smb3",
+    "9p",
+    "ceph",
+    "fuse.sshfs",
+];
+
+/// What is known about one configuration and its process.
+#[derive(Debug, Default)]
+pub(super) struct HostFacts {
+    /// Name of the configuration file.
+    pub(super) place: String,
+    /// The service, for example `redlatch-node`. `None` if nothing has to run.
+    pub(super) service: Option<&'static str>,
+    /// Checks of files that failed.
+    pub(super) failed: Vec<FailedCheck>,
+    /// The own certificate, if it can be used.
+    pub(super) certificate: Option<Validity>,
+    pub(super) data: Option<DataFacts>,
+    pub(super) listeners: Vec<Listener>,
+    /// What `/readyz` says. `None` if the configuration has no such address.
+    pub(super) readiness: Option<Readiness>,
+    /// What `config check` of the service says. `None` if it does not exist for this file.
+    pub(super) start: Option<StartCheck>,
+}
+
+/// A check that failed.
+#[derive(Debug)]
+pub(super) struct FailedCheck {
+    pub(super) failure: Failure,
+    /// Whether only this account may not read the file.
+    pub(super) denied: bool,
+}
+
+/// The folder with the state of a process.
+#[derive(Debug, Default)]
+pub(super) struct DataFacts {
+    pub(super) path: PathBuf,
+    /// Whether something else than a folder is there. A missing folder is created at the start.
+    pub(super) is_blocked: bool,
+    /// The account of the process, if it must have the right to write and does not.
+    pub(super) refused_account: Option<String>,
+    pub(super) free_bytes: Option<u64>,
+    pub(super) file_system: Option<String>,
+}
+
+/// An address on which the process listens.
+#[derive(Debug)]
+pub(super) struct Listener {
+    pub(super) name: String,
+    pub(super) address: String,
+    pub(super) state: ListenerState,
+}
+
+/// Whether a process can listen on an address.
+#[derive(Debug)]
+pub(super) enum ListenerState {
+    Free,
+    /// A process listens there.
+    Taken,
+    /// No process can listen there.
+    Unusable(String),
+}
+
+/// The answer of the diagnostics address.
+#[derive(Debug)]
+pub(super) enum Readiness {
+    /// The page.
+    Page(String),
+    Silent(String),
+}
+
+/// The answer of `config check`.
+#[derive(Debug)]
+pub(super) enum StartCheck {
+    Passed,
+    /// The service starts, but a setting has no effect.
+    Warned(Failure),
+    Refused(Failure),
+    /// It could not be asked.
+    NotRun(Failure),
+}
+
+/// What is known about a process that this host calls.
+#[derive(Debug)]
+pub(super) struct PeerFacts {
+    /// `role/name`.
+    pub(super) name: String,
+    pub(super) address: String,
+    pub(super) contact: Contact,
+}
+
+/// How far the contact with a peer got.
+#[derive(Debug)]
+pub(super) enum Contact {
+    /// The address has no IP address.
+    UnknownHost(String),
+    /// No connection to its port.
+    Unreachable(String),
+    /// One end rejected the other's certificate.
+    NotTrusted { text: String, next: Option<String> },
+    /// It accepted the connection, but did not answer.
+    Silent(String),
+    /// The port is open. Without an own certificate, no more can be checked.
+    OnlyPort,
+    Answered {
+        build_id: Option<String>,
+        clock_skew_ms: Option<i64>,
+    },
+}
+
+/// The findings about one configuration.
+pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<Trouble> {
+    let mut troubles = Vec::new();
+    troubles.extend(facts.failed.iter().map(|it| failed(facts, it)));
+    troubles.extend(certificate(facts, now_ms));
+    troubles.extend(facts.data.iter().flat_map(|it| data(facts, it)));
+    troubles.extend(facts.listeners.iter().filter_map(|it| listener(facts, it)));
+    // The start would fail for the same reason that is already listed.
+    let is_explained = troubles.iter().any(|it| it.severity != Severity::Soon);
+    troubles.extend(start(facts).filter(|_| !is_explained));
+    troubles.extend(readiness(facts));
+    troubles
+}
+
+fn trouble(
+    facts: &HostFacts,
+    severity: Severity,
+    what: impl Into<String>,
+    next: impl Into<String>,
+) -> Trouble {
+    Trouble {
+        severity,
+        place: facts.place.clone(),
+        what: what.into(),
+        next: next.into(),
+    }
+}
+
+/// A failure with its own hint.
+fn of_failure(facts: &HostFacts, severity: Severity, failure: &Failure) -> Trouble {
+    let next = failure
+        .hint
+        .clone()
+        .unwrap_or_else(|| format!("correct {}, or run `redlatch install` again", facts.place));
+    trouble(facts, severity, failure.text.clone(), next)
+}
+
+fn failed(facts: &HostFacts, check: &FailedCheck) -> Trouble {
+    if check.denied {
+        let what = format!("not checked: {}", check.failure.text);
+        return trouble(facts, Severity::Unknown, what, "run this command as root");
+    }
+    of_failure(facts, Severity::Broken, &check.failure)
+}
+
+fn certificate(facts: &HostFacts, now_ms: u64) -> Option<Trouble> {
+    const NEXT: &str = "have the holder of the authority run `redlatch certificate issue`, then run `redlatch \
+                        certificate install` here";
+    let (severity, text) = match facts.certificate.as_ref()?.health(now_ms) {
+        Health::Good => return None,
+        Health::Warning(text) => (Severity::Soon, text),
+        Health::Expired(text) => (Severity::Broken, text),
+    };
+    Some(trouble(
+        facts,
+        severity,
+        format!("certificate: {text}"),
+        NEXT,
+    ))
+}
+
+fn data(facts: &HostFacts, data: &DataFacts) -> Vec<Trouble> {
+    let path = data.path.display();
+    let mut troubles = Vec::new();
+    if data.is_blocked {
+        let what = format!("{path} is not a folder");
+        let next = format!("move {path} away");
+        troubles.push(trouble(facts, Severity::Broken, what, next));
+    }
+    if let Some(account) = &data.refused_account {
+        let what = format!("the account {account} may not write to {path}");
+        let next = format!("chown -R {account} {path}");
+        troubles.push(trouble(facts, Severity::Broken, what, next));
+    }
+    if let Some(free) = data.free_bytes.filter(|free| *free < FREE_BYTES_MIN) {
+        let what = format!("only {} MiB are free for {path}", free >> 20);
+        let next = "free space on this disk, or enlarge it";
+        troubles.push(trouble(facts, Severity::Soon, what, next));
+    }
+    let unsafe_one = data.file_system.as_deref();
+    if let Some(name) = unsafe_one.filter(|it| UNSAFE_FILE_SYSTEMS.contains(it)) {
+        let what = format!("{path} is on {name}, which can lose what the process has promised");
+        let next = "stop the process, and move the folder to a local disk";
+        troubles.push(trouble(facts, Severity::Broken, what, next));
+    }
+    troubles
+}
+
+fn listener(facts: &HostFacts, listener: &Listener) -> Option<Trouble> {
+    let Listener {
+        name,
+        address,
+        state,
+    } = listener;
+    match state {
+        ListenerState::Free => None,
+        // The process itself has taken it.
+        ListenerState::Taken if matches!(facts.readiness, Some(Readiness::Page(_))) => None,
+        ListenerState::Taken => {
+            let what = format!("another process listens on {address} (listen.{name})");
+            let next = "stop the process that `ss -ltnp` shows there, or configure another port";
+            Some(trouble(facts, Severity::Broken, what, next))
+        }
+        ListenerState::Unusable(why) => {
+            let what = format!("no process can listen on {address} (listen.{name}): {why}");
+            let next = "configure an address of this host";
+            Some(trouble(facts, Severity::Broken, what, next))
+        }
+    }
+}
+
+fn start(facts: &HostFacts) -> Option<Trouble> {
+    match facts.start.as_ref()? {
+        StartCheck::Passed => None,
+        StartCheck::Warned(failure) => Some(of_failure(facts, Severity::Soon, failure)),
+        StartCheck::Refused(failure) => Some(of_failure(facts, Severity::Broken, failure)),
+        StartCheck::NotRun(failure) => Some(of_failure(facts, Severity::Unknown, failure)),
+    }
+}
+
+fn readiness(facts: &HostFacts) -> Vec<Trouble> {
+    match (&facts.readiness, facts.service) {
+        (None, _) => Vec::new(),
+        (Some(Readiness::Silent(why)), Some(service)) => {
+            let what = format!("{service} does not run, or does not answer: {why}");
+            let next = format!("systemctl start {service}; `journalctl -u {service}` says more");
+            vec![trouble(facts, Severity::Broken, what, next)]
+        }
+        (Some(Readiness::Silent(why)), None) => {
+            let what = format!("`redlatch gate watch` does not run, or does not answer: {why}");
+            let next = "start the unit redlatch-gate@ of this repository";
+            vec![trouble(facts, Severity::Broken, what, next)]
+        }
+        (Some(Readiness::Page(page)), _) => page
+            .lines()
+            .filter_map(|line| condition(facts, line))
+            .collect(),
+    }
+}
+
+/// A finding for one line of `/readyz`: `unmet NAME: REASON` or `met   NAME: NOTE`.
+fn condition(facts: &HostFacts, line: &str) -> Option<Trouble> {
+    let (state, rest) = line.split_once(' ')?;
+    let (name, reason) = rest.trim_start().split_once(": ")?;
+    // A verifier lists `peers` under this name too. The certificate has its own finding.
+    if matches!(name, "fellows" | "certificate") {
+        return None;
+    }
+    let severity = match state {
+        "unmet" => Severity::Broken,
+        "met" => Severity::Soon,
+        _ => return None,
+    };
+    let verb = match severity {
+        Severity::Broken => "waits for",
+        _ => "needs attention for",
+    };
+    let what = format!("the process {verb} {}: {reason}", meaning(name));
+    Some(trouble(facts, severity, what, next_for(name)))
+}
+
+/// A condition of `/readyz` in plain words.
+fn meaning(condition: &str) -> &str {
+    match condition {
+        "start" => "its start",
+        "stop" => "its stop",
+        "peers" => "the other processes",
+        "leader" => "a leader of the nodes",
+        "genesis" => "the beginning of the journal",
+        "roster" => "its place in the roster",
+        "clock" => "a correct clock",
+        "journal" => "a journal without contradictions",
+        "boot" => "the journal, which must count its boot",
+        "key" => "the quorum's key",
+        "stop_path" => "a successful test of the stop path",
+        "nodes" => "a majority of the nodes",
+        other => other,
+    }
+}
+
+fn next_for(condition: &str) -> &'static str {
+    match condition {
+        "start" => {
+            "do what the text says; the findings about peers show which processes are missing"
+        }
+        "stop" => "wait until the process has stopped, then start it again",
+        "peers" | "leader" | "nodes" | "actuator" | "stop_path" | "grounds" | "boot" => {
+            "start the other processes, or repair the connections in the findings about peers"
+        }
+        "genesis" => {
+            "wait until a majority of the nodes runs and every party agrees to the beginning"
+        }
+        "clock" => "synchronize the clock of this host (`timedatectl timesync-status`)",
+        "key" => "`redlatch key status` shows the quorum's key, `redlatch key dkg` makes one",
+        "pins" => "`redlatch status` shows which build or policy differs from the roster",
+        "journal" | "witness" => "do not restart anything; show the text to the safety officers",
+        _ => "see \"Ready or not\" in docs/operate/monitoring.md",
+    }
+}
+
+/// The finding about one peer.
+pub(super) fn peer(facts: &PeerFacts) -> Option<Trouble> {
+    let PeerFacts {
+        name,
+        address,
+        contact,
+    } = facts;
+    let port = address.rsplit(':').next().unwrap_or_default();
+    let (what, next) = match contact {
+        Contact::OnlyPort => return None,
+        Contact::Answered { clock_skew_ms, .. } => return clock(name, (*clock_skew_ms)?),
+        Contact::UnknownHost(why) => (
+            format!("the name in {address} has no IP address: {why}"),
+            "add the name to the DNS or to /etc/hosts, or correct the configuration".to_owned(),
+        ),
+        Contact::Unreachable(why) => (
+            format!("no connection to {address}: {why}"),
+            format!("start {name}, and let the firewalls on the way pass TCP port {port}"),
+        ),
+        Contact::NotTrusted { text, next } => {
+            let advice = "run `redlatch doctor` on the other host too";
+            let next = next.clone().unwrap_or_else(|| advice.to_owned());
+            (text.clone(), next)
+        }
+        Contact::Silent(why) => (
+            format!("{address} accepts connections, but does not answer: {why}"),
+            format!("run `redlatch doctor` on the host of {name}"),
+        ),
+    };
+    Some(Trouble {
+        severity: Severity::Broken,
+        place: name.clone(),
+        what,
+        next,
+    })
+}
+
+fn clock(name: &str, skew_ms: i64) -> Option<Trouble> {
+    if skew_ms.unsigned_abs() <= CLOCK_SKEW_MS_MAX {
+        return None;
+    }
+    let side = if skew_ms > 0 { "ahead of" } else { "behind" };
+    let seconds = skew_ms.unsigned_abs() / 1_000;
+    Some(Trouble {
+        severity: Severity::Broken,
+        place: name.to_owned(),
+        what: format!("its clock is {seconds} s {side} the clock of this host"),
+        next: "compare both with `timedatectl timesync-status`, and correct the wrong one"
+            .to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests;

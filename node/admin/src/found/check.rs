@@ -1,0 +1,758 @@
+//! Checks a founding plan before the root signs it.
+//!
+//! A problem is a mistake after which the organism could never decide anything, or which the nodes would refuse. A
+//! warning is not: such an organism works, but one loss may stop it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_client::answer::Missing;
+use redlatch_client::deciders::{RECOVERY_ACTIONS, SECOND_KEY};
+use redlatch_journal::decide::origin_is_sound;
+use redlatch_journal::webauthn::{CREDENTIAL_ID_LEN_MAX, CredentialKey};
+use redlatch_link::prefix::Realms;
+use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
+use redlatch_types::records::{AttestationClass, ORGANISM_REALM, Text};
+use redlatch_types::{Digest, Name};
+
+use super::enrolment::{Enrolment, PartyRole};
+use super::plan::{Passkey, Plan};
+use crate::found::init::stops::own_resources;
+
+/// Approvals of verifiers that a decision needs, and their failure domains (the kernel's minimum).
+const VOTES_REQUIRED: usize = 3;
+const VERIFIERS: usize = 4;
+/// Longest validity of a certificate, in days.
+const CERTIFICATE_DAYS_MAX: u32 = 3_650;
+
+/// What must change before the plan can be signed. Each problem is one sentence.
+pub(crate) fn problems(plan: &Plan) -> Vec<String> {
+    let mut problems = number_problems(plan);
+    for party in &plan.parties {
+        if let Err(mistake) = party.check() {
+            problems.push(format!("{}: {mistake}", party.party()));
+        }
+    }
+    problems.extend(shared_problems(plan));
+    problems.extend(build_problems(plan));
+    problems.extend(term_problems(plan));
+    problems.extend(sentinel_problems(plan));
+    problems.extend(site_problems(plan));
+    problems.extend(passkey_problems(plan));
+    problems.extend(approval_problems(plan));
+    problems
+}
+
+/// Losses after which the organism needs help.
+pub(crate) fn warnings(plan: &Plan) -> Vec<String> {
+    let approvers = approvers(plan);
+    let single = approvers.iter().filter(|(_, keys)| **keys == 1);
+    single
+        .map(|(person, _)| format!("person/{person} has one passkey; {SECOND_KEY}"))
+        .collect()
+}
+
+/// Wrong numbers of parties.
+fn number_problems(plan: &Plan) -> Vec<String> {
+    let count = |role| plan.of_role(role).count();
+    let mut problems = Vec::new();
+    let nodes = count(PartyRole::Node);
+    if nodes != 3 && nodes != 5 {
+        problems.push(format!("the plan has {nodes} nodes: enrol 3 or 5"));
+    }
+    let verifiers = count(PartyRole::Verifier);
+    let domains: BTreeSet<&str> = plan
+        .of_role(PartyRole::Verifier)
+        .map(|it| it.domain.as_str())
+        .collect();
+    if verifiers != VERIFIERS {
+        problems.push(format!(
+            "the plan has {verifiers} verifiers: enrol exactly 4"
+        ));
+    } else if domains.len() < VOTES_REQUIRED {
+        problems.push(format!(
+            "the 4 verifiers are in {} failure domains: place them in at least 3",
+            domains.len()
+        ));
+    }
+    for role in [PartyRole::Sentinel, PartyRole::Actuator] {
+        let found = count(role);
+        if found != 1 {
+            problems.push(format!(
+                "the plan has {found} parties with the role {role}: enrol exactly one, on a host of its own"
+            ));
+        }
+    }
+    let mut needed = vec![PartyRole::Operator];
+    if !plan.repositories.is_empty() {
+        needed.extend([PartyRole::Gate, PartyRole::Runner]);
+    }
+    for role in needed.into_iter().filter(|it| count(*it) == 0) {
+        problems.push(format!(
+            "the plan has no party with the role {role}: create one with redlatch enrol {role} NAME"
+        ));
+    }
+    if count(PartyRole::Person) < 2 {
+        problems.push(
+            "the plan has fewer than two persons: enrol another one, because no person approves their own proposals"
+                .to_owned(),
+        );
+    }
+    problems
+}
+
+/// Groups names by a value, and returns the groups with several names.
+fn shared<K: Ord>(values: impl IntoIterator<Item = (K, String)>) -> Vec<(K, Vec<String>)> {
+    let mut groups: BTreeMap<K, Vec<String>> = BTreeMap::new();
+    for (value, name) in values {
+        groups.entry(value).or_default().push(name);
+    }
+    groups.into_iter().filter(|(_, it)| it.len() > 1).collect()
+}
+
+/// Names, keys and addresses that several parties have.
+fn shared_problems(plan: &Plan) -> Vec<String> {
+    let mut problems = Vec::new();
+    let names = plan.parties.iter().map(|it| (it.name.as_str(), it.party()));
+    for (name, parties) in shared(names) {
+        problems.push(format!(
+            "{} have the same name: keep one {name}, and enrol the others again with other names",
+            parties.join(" and ")
+        ));
+    }
+    let keys = plan.parties.iter().flat_map(|party| {
+        let keys = party.keys.values().chain([&party.tls_key]);
+        keys.map(move |key| (key.as_str(), party.party()))
+    });
+    let owners: BTreeSet<Vec<String>> = shared(keys).into_iter().map(|(_, it)| it).collect();
+    for parties in owners {
+        problems.push(format!(
+            "{} have the same key: draw a new one on its own host with redlatch enrol, in an empty folder",
+            parties.join(" and ")
+        ));
+    }
+    let seats = plan.parties.iter().filter(|it| it.role.has_seat());
+    for (address, parties) in shared(seats.map(|it| (it.address.as_str(), it.party()))) {
+        problems.push(format!(
+            "{} have the same address {address}: each needs a host of its own",
+            parties.join(" and ")
+        ));
+    }
+    problems
+}
+
+/// Lists of builds that a party would not start with.
+fn build_problems(plan: &Plan) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (role, builds) in &plan.builds {
+        let is_seat = plan
+            .parties
+            .iter()
+            .any(|it| it.role.has_seat() && it.role.to_string() == *role);
+        if !is_seat {
+            problems.push(format!(
+                "builds has a list for {role}, but the plan has no process of this role: delete the list"
+            ));
+        }
+        for build in builds.iter().filter(|it| it.parse::<Digest>().is_err()) {
+            problems.push(format!(
+                "the build {build:?} of {role} is no SHA-256: write 64 lower-case hexadecimal digits"
+            ));
+        }
+    }
+    for party in plan.parties.iter().filter(|it| it.role.has_seat()) {
+        let allowed = plan.builds.get(&party.role.to_string());
+        if allowed.is_some_and(|it| !it.is_empty() && !it.contains(&party.build)) {
+            problems.push(format!(
+                "{} runs a build that is not allowed: add {} to the builds of its role",
+                party.party(),
+                party.build
+            ));
+        }
+    }
+    problems
+}
+
+/// Wrong names, classes and numbers of the organism itself.
+fn term_problems(plan: &Plan) -> Vec<String> {
+    let mut problems = Vec::new();
+    if let Err(error) = Name::new(&plan.organism) {
+        problems.push(format!("organism: {error}"));
+    }
+    let repositories = plan.repositories.iter();
+    for (repository, _) in shared(repositories.clone().map(|it| (it, String::new()))) {
+        problems.push(format!(
+            "the repository {repository} is listed twice: delete one"
+        ));
+    }
+    for repository in repositories {
+        match Name::new(repository) {
+            Err(error) => problems.push(format!("repositories: {error}")),
+            Ok(_) if repository == ORGANISM_REALM => problems.push(format!(
+                "a repository cannot be named {ORGANISM_REALM}: the organism itself has this name"
+            )),
+            Ok(_) => {}
+        }
+    }
+    let known = [AttestationClass::Hardware, AttestationClass::Platform];
+    for class in &plan.passkey_classes {
+        if !known.iter().any(|it| it.word() == class) {
+            problems.push(format!(
+                "the passkey class {class:?} is not possible here: use \"hardware\" or \"platform\""
+            ));
+        }
+    }
+    if !(1..=CERTIFICATE_DAYS_MAX).contains(&plan.certificate_days) {
+        problems.push(format!(
+            "certificate_days is {}: choose 1 to {CERTIFICATE_DAYS_MAX}",
+            plan.certificate_days
+        ));
+    }
+    problems
+}
+
+/// Rules that match nothing, or with which the sentinel would stop every landing or every repair of the organism.
+fn sentinel_problems(plan: &Plan) -> Vec<String> {
+    let (allowed, forbidden) = (&plan.sentinel.allowed, &plan.sentinel.forbidden);
+    let mut problems = Vec::new();
+    let repositories = plan.repositories.iter().map(|it| it.as_str());
+    let realms = allowed.iter().filter_map(|it| Some(it.split_once(':')?.0));
+    let realms = Realms::default()
+        .with_repositories(repositories.clone())
+        .only(realms.chain(repositories));
+    for rule in allowed.iter().chain(forbidden) {
+        problems.extend(
+            realms
+                .flaw(rule)
+                .map(|it| format!("the sentinel's rule {it}")),
+        );
+        let parts = rule.split_once(':');
+        if !parts.is_some_and(|(realm, prefix)| Name::new(realm).is_ok() && !prefix.is_empty()) {
+            problems.push(format!(
+                "the sentinel cannot read the rule {rule:?}: write REPOSITORY:PREFIX, for example demo:refs/heads/"
+            ));
+        }
+    }
+    let covers = |rules: &[String], resource: &str| rules.iter().any(|it| resource.starts_with(it));
+    for resource in own_resources() {
+        if !covers(allowed, &resource) || covers(forbidden, &resource) {
+            problems.push(format!(
+                "the sentinel must allow {resource}: without it, persons cannot repair the organism"
+            ));
+        }
+    }
+    for repository in &plan.repositories {
+        let start = format!("{repository}:");
+        if !allowed.iter().any(|it| it.starts_with(&start)) {
+            problems.push(format!(
+                "the sentinel allows no branch of {repository}: add \"{start}refs/heads/\" to its allowed rules"
+            ));
+        }
+    }
+    problems
+}
+
+/// Relying parties without an origin that a browser would send.
+fn site_problems(plan: &Plan) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (site, origins) in &plan.relying_parties {
+        if origins.is_empty() {
+            problems.push(format!(
+                "the relying party {site} has no origin: add the address of its console, such as https://{site}"
+            ));
+        }
+        for origin in origins.iter().filter(|it| !origin_is_sound(it, site)) {
+            problems.push(format!(
+                "{origin} is no origin of the relying party {site}: write https://{site} without a path, or \
+                 http://localhost:PORT for localhost"
+            ));
+        }
+    }
+    problems
+}
+
+/// Passkeys that cannot approve, and passkeys that two records share.
+fn passkey_problems(plan: &Plan) -> Vec<String> {
+    let mut problems = Vec::new();
+    for passkey in &plan.passkeys {
+        if let Some(obstacle) = obstacle(plan, passkey) {
+            problems.push(format!("{} {obstacle}", shown(passkey)));
+        }
+    }
+    let keys = plan
+        .passkeys
+        .iter()
+        .filter_map(|it| Some((it.key()?, shown(it))));
+    let (ids, public_keys): (Vec<_>, Vec<_>) = keys
+        .map(|(key, name)| {
+            (
+                (key.credential_id.0, name.clone()),
+                (key.public_key.0, name),
+            )
+        })
+        .unzip();
+    let groups = shared(ids).into_iter().chain(shared(public_keys));
+    let owners: BTreeSet<Vec<String>> = groups.map(|(_, it)| it).collect();
+    for owners in owners {
+        problems.push(format!(
+            "{} are the same passkey: keep one of them",
+            owners.join(" and ")
+        ));
+    }
+    problems
+}
+
+/// How a message names a passkey.
+fn shown(passkey: &Passkey) -> String {
+    format!(
+        "the passkey {:?} of person/{}",
+        passkey.device, passkey.person
+    )
+}
+
+/// Why a passkey cannot approve, and what to do. `None` if it can.
+fn obstacle(plan: &Plan, passkey: &Passkey) -> Option<String> {
+    let person = &passkey.person;
+    let again = format!("create it again with redlatch console enrol --person {person}");
+    let Some(key) = passkey.key() else {
+        return Some(format!("has a damaged record: {again}"));
+    };
+    let class = key.attestation_class;
+    let fits_class = match class {
+        AttestationClass::Software => return Some(format!("is only a file: {again}")),
+        AttestationClass::Hardware => !key.backup_eligible,
+        AttestationClass::Platform => key.backup_eligible,
+    };
+    let is_sound = fits_class
+        && CredentialKey::from_cose(&key.public_key.0).is_ok()
+        && (1..=CREDENTIAL_ID_LEN_MAX).contains(&key.credential_id.0.len())
+        && key.revoked_at_optional.is_none()
+        && key.rotated_at_optional.is_none()
+        && RECOVERY_ACTIONS.iter().all(|it| key.scopes.contains(it));
+    let site = key.relying_party_optional.as_ref().map(Text::as_str);
+    if key.subject_id.as_str() != person {
+        Some(format!(
+            "was made for {}: correct the person",
+            key.subject_id
+        ))
+    } else if !plan.of_role(PartyRole::Person).any(|it| it.name == *person) {
+        Some(format!(
+            "belongs to an unknown person: add the file {person}.enrol from redlatch enrol person {person}"
+        ))
+    } else if !plan.passkey_classes.iter().any(|it| it == class.word()) {
+        Some(format!(
+            "has the class {class}: add \"{class}\" to passkey_classes, or delete the passkey"
+        ))
+    } else if !is_sound {
+        Some(format!("would be refused by the nodes: {again}"))
+    } else {
+        match site {
+            None => Some(format!("names no relying party: {again}")),
+            Some(site) if !plan.relying_parties.contains_key(site) => Some(format!(
+                "was made for the relying party {site}: add it to relying_parties, with its origins"
+            )),
+            Some(_) => None,
+        }
+    }
+}
+
+/// The persons who can approve, and the number of their passkeys.
+fn approvers(plan: &Plan) -> BTreeMap<&str, usize> {
+    let mut approvers: BTreeMap<&str, usize> = BTreeMap::new();
+    let usable = plan
+        .passkeys
+        .iter()
+        .filter(|it| obstacle(plan, it).is_none());
+    for passkey in usable {
+        *approvers.entry(passkey.person.as_str()).or_default() += 1;
+    }
+    approvers
+}
+
+/// Persons without a voice, and a number of approvals that the persons cannot reach.
+fn approval_problems(plan: &Plan) -> Vec<String> {
+    let approvers = approvers(plan);
+    let mut problems = Vec::new();
+    for person in plan.of_role(PartyRole::Person) {
+        let name = &person.name;
+        if !approvers.contains_key(name.as_str()) {
+            problems.push(format!(
+                "person/{name} has no passkey that may approve: create one with redlatch console enrol --person {name}"
+            ));
+        }
+    }
+    let approvals = plan.approvals;
+    let reachable = approvers
+        .len()
+        .saturating_sub(1)
+        .min(APPROVALS_PER_INTENT_MAX) as u64;
+    if approvals == 0 {
+        problems.push("approvals is 0: at least one person must approve".to_owned());
+    } else if approvals > reachable {
+        problems.push(format!(
+            "approvals is {approvals}, but at most {reachable} can be reached when one of the persons proposes: lower \
+             it, or enrol more persons"
+        ));
+    }
+    problems
+}
+
+/// Which single host, failure domain and person may be missing.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Tolerances {
+    /// The parties with hosts of their own.
+    pub(crate) hosts: Missing,
+    pub(crate) domains: Missing,
+    pub(crate) persons: Missing,
+}
+
+/// Finds out without which single host, failure domain and person the others can still decide.
+pub(crate) fn tolerances(plan: &Plan) -> Tolerances {
+    let seats: Vec<&Enrolment> = plan
+        .parties
+        .iter()
+        .filter(|it| it.role.has_seat())
+        .collect();
+    let decides_without = |is_absent: &dyn Fn(&Enrolment) -> bool| {
+        let present: Vec<&Enrolment> = seats.iter().copied().filter(|it| !is_absent(it)).collect();
+        can_decide(plan.of_role(PartyRole::Node).count(), &present)
+    };
+    let domains: BTreeSet<String> = seats.iter().map(|it| it.domain.clone()).collect();
+    let approvers = approvers(plan);
+    // One of the others proposes, and does not approve.
+    let persons_decide_without = |name: &str| {
+        let others = approvers.len() - usize::from(approvers.contains_key(name));
+        others.saturating_sub(1) as u64 >= plan.approvals.max(1)
+    };
+    let persons = plan.of_role(PartyRole::Person);
+    Tolerances {
+        hosts: split(seats.iter().map(|it| it.party()), |party| {
+            decides_without(&|it: &Enrolment| it.party() == party)
+        }),
+        domains: split(domains, |domain| {
+            decides_without(&|it: &Enrolment| it.domain == domain)
+        }),
+        persons: split(persons.map(|it| it.name.clone()), persons_decide_without),
+    }
+}
+
+fn split(
+    names: impl IntoIterator<Item = String>,
+    may_be_missing: impl Fn(&str) -> bool,
+) -> Missing {
+    let (may_be_missing, needed) = names
+        .into_iter()
+        .partition(|it: &String| may_be_missing(it));
+    Missing {
+        may_be_missing,
+        needed,
+    }
+}
+
+/// Whether these processes can decide: a majority of all nodes, three verifiers in three failure domains, the sentinel
+/// and the actuator.
+fn can_decide(all_nodes: usize, present: &[&Enrolment]) -> bool {
+    let of_role = |role: PartyRole| present.iter().filter(move |it| it.role == role);
+    let domains: BTreeSet<&str> = of_role(PartyRole::Verifier)
+        .map(|it| it.domain.as_str())
+        .collect();
+    2 * of_role(PartyRole::Node).count() > all_nodes
+        && of_role(PartyRole::Verifier).count() >= VOTES_REQUIRED
+        && domains.len() >= VOTES_REQUIRED
+        && of_role(PartyRole::Sentinel).count() > 0
+        && of_role(PartyRole::Actuator).count() > 0
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use redlatch_journal::development::authenticator::SoftAuthenticator;
+    use redlatch_types::records::HumanKeyV1;
+
+    use super::*;
+    use crate::found::enrolment::tests::party;
+    use crate::found::gather::draft;
+
+    /// The record of a device-bound passkey. Every `number` has another key.
+    pub(crate) fn passkey(person: &str, number: u8) -> HumanKeyV1 {
+        let authenticator = SoftAuthenticator::ed_dsa([number; 32], vec![number], 0);
+        let person = person.parse().expect("a name");
+        HumanKeyV1 {
+            attestation_class: AttestationClass::Hardware,
+            platform: Text::lossy(&format!("device {number}")),
+            relying_party_optional: Some(Text::lossy("localhost")),
+            ..authenticator.enrolled(person, 0).expect("a valid key")
+        }
+    }
+
+    /// A plan that can be signed: 3 nodes, 4 verifiers and 3 persons with two passkeys each.
+    pub(crate) fn complete() -> Plan {
+        let parties = [
+            (PartyRole::Node, "n1"),
+            (PartyRole::Node, "n2"),
+            (PartyRole::Node, "n3"),
+            (PartyRole::Verifier, "v1"),
+            (PartyRole::Verifier, "v2"),
+            (PartyRole::Verifier, "v3"),
+            (PartyRole::Verifier, "v4"),
+            (PartyRole::Sentinel, "sentinel"),
+            (PartyRole::Actuator, "actuator"),
+            (PartyRole::Gate, "gate"),
+            (PartyRole::Runner, "runner"),
+            (PartyRole::Operator, "operator"),
+            (PartyRole::Person, "anna"),
+            (PartyRole::Person, "ben"),
+            (PartyRole::Person, "carla"),
+        ];
+        let parties = (1..).zip(parties);
+        let parties = parties.map(|(number, (role, name))| party(role, name, number));
+        let keys = ["anna", "ben", "carla", "anna", "ben", "carla"];
+        let keys: Vec<HumanKeyV1> = (1..).zip(keys).map(|(n, it)| passkey(it, n)).collect();
+        draft("test", vec!["demo".to_owned()], parties.collect(), &keys)
+    }
+
+    /// Replaces the record of the first passkey, which belongs to anna.
+    fn rerecord(plan: &mut Plan, change: fn(&mut HumanKeyV1)) {
+        let mut key = plan.passkeys[0].key().expect("a record");
+        change(&mut key);
+        plan.passkeys[0] = Passkey::of(&key);
+    }
+
+    type Change = fn(&mut Plan);
+
+    /// Checks that each change leads to a problem with the text beside it.
+    fn assert_found(cases: &[(Change, &str)]) {
+        for (change, expected) in cases {
+            let mut plan = complete();
+            change(&mut plan);
+            let problems = problems(&plan);
+            assert!(
+                problems.iter().any(|it| it.contains(*expected)),
+                "{expected}: {problems:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_complete_plan_has_no_problems() {
+        assert_eq!(problems(&complete()), [""; 0]);
+        assert_eq!(warnings(&complete()), [""; 0]);
+    }
+
+    #[test]
+    fn finds_missing_and_surplus_parties() {
+        assert_found(&[
+            (|it| drop(it.parties.remove(0)), "has 2 nodes"),
+            (|it| drop(it.parties.remove(3)), "has 3 verifiers"),
+            (
+                |it| {
+                    it.parties[3..6]
+                        .iter_mut()
+                        .for_each(|v| v.domain = "same".into())
+                },
+                "in 2 failure domains",
+            ),
+            (
+                |it| drop(it.parties.remove(7)),
+                "0 parties with the role sentinel",
+            ),
+            (
+                |it| drop(it.parties.remove(8)),
+                "0 parties with the role actuator",
+            ),
+            (
+                |it| drop(it.parties.remove(9)),
+                "no party with the role gate",
+            ),
+            (
+                |it| drop(it.parties.remove(10)),
+                "no party with the role runner",
+            ),
+            (
+                |it| drop(it.parties.remove(11)),
+                "no party with the role operator",
+            ),
+            (|it| it.parties.truncate(13), "fewer than two persons"),
+            (|it| it.parties[0].domain.clear(), "node/n1: domain: "),
+            (
+                |it| it.parties[0].address.push_str(":1"),
+                "node/n1: address: ",
+            ),
+        ]);
+    }
+
+    #[test]
+    fn finds_what_two_parties_share() {
+        assert_found(&[
+            (
+                |it| it.parties[3].name = "n1".into(),
+                "node/n1 and verifier/n1 have the same name",
+            ),
+            (
+                |it| it.parties[1].keys = it.parties[0].keys.clone(),
+                "node/n1 and node/n2 have the same key",
+            ),
+            (
+                |it| it.parties[12].tls_key = it.parties[0].tls_key.clone(),
+                "node/n1 and person/anna have the same key",
+            ),
+            (
+                |it| it.parties[7].address = it.parties[8].address.clone(),
+                "sentinel/sentinel and actuator/actuator have the same address",
+            ),
+        ]);
+    }
+
+    #[test]
+    fn finds_terms_that_cannot_work() {
+        assert_found(&[
+            (|it| it.organism = "My organism".into(), "organism: "),
+            (|it| it.approvals = 0, "approvals is 0"),
+            (|it| it.approvals = 3, "at most 2 can be reached"),
+            (|it| it.certificate_days = 0, "certificate_days is 0"),
+            (
+                |it| it.repositories.push("organism".into()),
+                "cannot be named organism",
+            ),
+            (
+                |it| it.repositories.push("demo".into()),
+                "demo is listed twice",
+            ),
+            (
+                |it| it.repositories.push("other".into()),
+                "no branch of other",
+            ),
+            (
+                |it| it.passkey_classes.push("software".into()),
+                "\"software\" is not possible",
+            ),
+            (
+                |it| it.sentinel.allowed.clear(),
+                "must allow organism:grounds",
+            ),
+            (
+                |it| it.sentinel.forbidden.push("organism:k".into()),
+                "must allow organism:keys",
+            ),
+            (
+                |it| it.sentinel.forbidden.push("demo:release/*".into()),
+                "write \"demo:refs/heads/release/\"",
+            ),
+            (
+                |it| it.sentinel.allowed.push("demo".into()),
+                "cannot read the rule \"demo\"",
+            ),
+            (
+                |it| drop(it.builds.insert("node".into(), vec!["00".repeat(32)])),
+                "node/n1 runs a build that is not allowed",
+            ),
+            (
+                |it| drop(it.builds.insert("nodes".into(), Vec::new())),
+                "builds has a list for nodes",
+            ),
+        ]);
+    }
+
+    #[test]
+    fn finds_passkeys_that_cannot_approve() {
+        assert_found(&[
+            (
+                |it| it.passkeys.retain(|key| key.person != "ben"),
+                "person/ben has no passkey",
+            ),
+            (|it| it.passkeys[0].record.clear(), "has a damaged record"),
+            (
+                |it| it.passkeys[0].person = "ben".into(),
+                "was made for anna",
+            ),
+            (
+                |it| drop(it.parties.remove(12)),
+                "belongs to an unknown person",
+            ),
+            (|it| it.passkey_classes.clear(), "has the class hardware"),
+            (
+                |it| it.relying_parties.clear(),
+                "was made for the relying party localhost",
+            ),
+            (
+                |it| it.relying_parties.values_mut().for_each(Vec::clear),
+                "localhost has no origin",
+            ),
+            (
+                |it| {
+                    it.relying_parties
+                        .values_mut()
+                        .for_each(|all| all.push("http://a".into()))
+                },
+                "http://a is no origin",
+            ),
+            (
+                |it| rerecord(it, |key| key.attestation_class = AttestationClass::Software),
+                "is only a file",
+            ),
+            (
+                |it| rerecord(it, |key| key.scopes.clear()),
+                "would be refused by the nodes",
+            ),
+            (
+                |it| rerecord(it, |key| key.backup_eligible = true),
+                "would be refused",
+            ),
+            (
+                |it| rerecord(it, |key| key.relying_party_optional = None),
+                "names no relying party",
+            ),
+            (
+                |it| {
+                    let same = it.passkeys[0].key().expect("a record").credential_id;
+                    let mut key = it.passkeys[2].key().expect("a record");
+                    key.credential_id = same;
+                    it.passkeys[2] = Passkey::of(&key);
+                },
+                "are the same passkey",
+            ),
+        ]);
+    }
+
+    #[test]
+    fn warns_of_a_person_with_a_single_passkey() {
+        let mut plan = complete();
+        plan.passkeys.remove(0);
+        assert_eq!(problems(&plan), [""; 0]);
+        let warnings = warnings(&plan);
+        assert!(
+            warnings.len() == 1 && warnings[0].contains("person/anna"),
+            "{warnings:?}"
+        );
+    }
+
+    #[test]
+    fn says_which_single_host_domain_and_person_may_be_missing() {
+        let found = tolerances(&complete());
+        assert_eq!(
+            found.hosts.needed,
+            ["sentinel/sentinel", "actuator/actuator"]
+        );
+        assert_eq!(found.hosts.may_be_missing.len(), 7);
+        assert_eq!(found.domains.needed.len(), 2);
+        assert_eq!(found.persons.may_be_missing, ["anna", "ben", "carla"]);
+        let mut plan = complete();
+        // n1 to n3 in one data centre, and two verifiers in another.
+        plan.parties[..3]
+            .iter_mut()
+            .for_each(|it| it.domain = "a".into());
+        plan.parties[3..5]
+            .iter_mut()
+            .for_each(|it| it.domain = "b".into());
+        plan.approvals = 2;
+        let found = tolerances(&plan);
+        assert_eq!(found.domains.needed.len(), 6);
+        assert_eq!(found.domains.may_be_missing, [""; 0]);
+        assert!(found.hosts.needed.contains(&"verifier/v3".to_owned()));
+        assert!(
+            found
+                .hosts
+                .may_be_missing
+                .contains(&"verifier/v1".to_owned())
+        );
+        assert_eq!(found.persons.needed, ["anna", "ben", "carla"]);
+    }
+}

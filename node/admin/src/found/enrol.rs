@@ -1,0 +1,460 @@
+//! `redlatch enrol`: draws the keys of one party on the host that uses them.
+//!
+//! ```text
+//!   keys/party ─▶ keys/*.key ─▶ tls/tls.key ─▶ NAME.enrol (public) ─▶ redlatch found plan
+//! ```
+//!
+//! An existing key is never replaced. So an interrupted command can be repeated, and continues with the same keys.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use clap::Args;
+use rcgen::{KeyPair, PublicKeyData};
+use redlatch_client::answer::Enrolled;
+use redlatch_client::{Failure, environment};
+use redlatch_link::build_id::build_id_of;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::keys::{KeyError, create_key, load_key};
+use redlatch_link::world;
+use redlatch_terminal::Done;
+use redlatch_terminal::output::{self, Format, note};
+use redlatch_types::{FailureDomain, PublicKey};
+use zeroize::Zeroizing;
+
+use super::enrolment::{self, Enrolment, PartyRole};
+use crate::found::init::keys::create_passphrase;
+
+/// Options of `redlatch enrol`.
+#[derive(Args)]
+pub struct Enrol {
+    /// What the party does in the organism.
+    role: PartyRole,
+    /// Name of the party: a-z 0-9 . _ -
+    name: String,
+    /// Folder for the keys and the public file.
+    #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
+    folder: PathBuf,
+    /// Host name or IP address at which the other parties reach this host, without a port. Only for nodes, verifiers,
+    /// sentinel and actuator.
+    #[arg(long, value_name = "HOST")]
+    address: Option<String>,
+    /// What this host shares with others that may fail together, for example a data centre. Only for nodes, verifiers,
+    /// sentinel and actuator.
+    #[arg(long, value_name = "NAME")]
+    domain: Option<FailureDomain>,
+    /// Executable that the party runs. Default: redlatch-ROLE beside this tool, or in the PATH.
+    #[arg(long, value_name = "PATH")]
+    program: Option<PathBuf>,
+}
+
+/// Runs `redlatch enrol`.
+pub fn run(arguments: &Enrol, format: Format) -> Done {
+    let (enrolment, file) = enrol(arguments)?;
+    let answer = Enrolled {
+        party: enrolment.party(),
+        file: file.display().to_string(),
+        fingerprint: enrolment.fingerprint(),
+    };
+    output::print(format, &answer, |answer| {
+        output::lines(&[
+            ("party", answer.party.clone()),
+            ("file", answer.file.clone()),
+            ("fingerprint", answer.fingerprint.clone()),
+        ])
+    })?;
+    if enrolment.role == PartyRole::Person {
+        let name = &enrolment.name;
+        note(&format!(
+            "next: create the passkeys of {name}: redlatch console enrol --person {name} --out passkeys"
+        ));
+    }
+    note(&format!(
+        "next: send {} to the person who runs redlatch found plan, and read the fingerprint aloud to them",
+        answer.file
+    ));
+    Ok(0)
+}
+
+/// Creates what is missing. Returns the enrolment and its file.
+fn enrol(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
+    let (role, folder) = (arguments.role, &arguments.folder);
+    enrolment::check_name(&arguments.name).map_err(|why| {
+        Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna")
+    })?;
+    let mut enrolment = Enrolment {
+        version: enrolment::VERSION,
+        role,
+        name: arguments.name.clone(),
+        address: String::new(),
+        domain: String::new(),
+        build: String::new(),
+        keys: BTreeMap::new(),
+        tls_key: String::new(),
+    };
+    add_place(&mut enrolment, arguments)?;
+    let keys = folder.join("keys");
+    let tls = folder.join("tls");
+    // Only the keys are private. The processes read their configuration and certificates with other accounts.
+    std::fs::create_dir_all(&tls).map_err(|error| {
+        let text = format!("cannot create {}: {error}", tls.display());
+        Failure::new(ExitCode::Error, text).hint("run the command as root, or choose a --folder")
+    })?;
+    file::create_private_folder(&keys)?;
+    claim(folder, &keys.join("party"), &enrolment.party())?;
+    for name in role.key_names() {
+        let key = signing_key(&keys.join(format!("{name}.key")))?;
+        enrolment.keys.insert((*name).to_owned(), key.to_string());
+    }
+    if role == PartyRole::Verifier {
+        passphrase(&keys.join("share.passphrase"))?;
+    }
+    enrolment.tls_key = tls_key(&tls.join("tls.key"))?;
+    let file = folder.join(format!("{}.enrol", enrolment.name));
+    write(&file, &enrolment)?;
+    Ok((enrolment, file))
+}
+
+/// Adds address, failure domain and build. Seats need them, and subjects have none.
+fn add_place(enrolment: &mut Enrolment, arguments: &Enrol) -> Result<(), Failure> {
+    let role = enrolment.role;
+    let usage = |text: String| Failure::new(ExitCode::Usage, text);
+    if !role.has_seat() {
+        let given = [
+            ("--address", arguments.address.is_some()),
+            ("--domain", arguments.domain.is_some()),
+            ("--program", arguments.program.is_some()),
+        ];
+        return match given.iter().find(|(_, is_given)| *is_given) {
+            None => Ok(()),
+            Some((option, _)) => {
+                let text = format!("the role {role} has no {option}: no other party calls it");
+                Err(usage(text).hint("repeat the command without this option"))
+            }
+        };
+    }
+    let (Some(address), Some(domain)) = (&arguments.address, &arguments.domain) else {
+        let text = format!("the role {role} needs --address and --domain");
+        return Err(usage(text).hint(
+            "for example --address n1.example.com --domain berlin; hosts that can fail together share a domain",
+        ));
+    };
+    let address = address.trim().to_ascii_lowercase();
+    enrolment.address = match address.parse::<std::net::Ipv6Addr>() {
+        Ok(address) => format!("[{address}]"),
+        Err(_) => address,
+    };
+    enrolment::check_address(&enrolment.address)
+        .map_err(|why| usage(why).hint("for example --address n1.example.com"))?;
+    enrolment.domain = domain.to_string();
+    let program = match &arguments.program {
+        Some(program) => program.clone(),
+        None => program(role)?,
+    };
+    enrolment.build = build_id_of(&program).map_err(|error| {
+        let text = format!("cannot read the program {}: {error}", program.display());
+        usage(text).hint("name the executable that this host will run with --program")
+    })?;
+    Ok(())
+}
+
+/// Finds the executable of a role.
+fn program(role: PartyRole) -> Result<PathBuf, Failure> {
+    let name = format!("redlatch-{role}");
+    let this_executable = std::env::current_exe().ok();
+    let beside = this_executable.map(|it| it.with_file_name(&name));
+    let path = environment::variable("PATH").unwrap_or_default();
+    let in_path = std::env::split_paths(&path).map(|it| it.join(&name));
+    let mut places = beside.into_iter().chain(in_path);
+    places.find(|it| it.is_file()).ok_or_else(|| {
+        let text = format!("{name} is neither beside this tool nor in the PATH");
+        Failure::new(ExitCode::Usage, text)
+            .hint("install it first, or name the executable with --program")
+    })
+}
+
+/// Takes the folder for one party. Its key files have the same names for every party, so two parties would share them.
+fn claim(folder: &Path, file: &Path, party: &str) -> Result<(), Failure> {
+    match file::create_file(file, party.as_bytes(), Access::Private) {
+        Err(FileError::Exists { .. }) => {}
+        created => return Ok(created?),
+    }
+    let found = file::read_file(file)?;
+    let owner = String::from_utf8_lossy(&found);
+    if owner.trim() == party {
+        return Ok(());
+    }
+    let text = format!(
+        "{} has the keys of {}, and no two parties may share a key",
+        folder.display(),
+        owner.trim()
+    );
+    Err(Failure::new(ExitCode::Usage, text)
+        .hint(format!("enrol {party} in another folder: --folder DIR")))
+}
+
+/// Reads a signing key, or creates it.
+fn signing_key(path: &Path) -> Result<PublicKey, Failure> {
+    let key = match load_key(path) {
+        Err(KeyError::File(FileError::Missing { .. })) => create_key(path, &mut world::rng())?,
+        found => found?,
+    };
+    Ok(key.public_key())
+}
+
+/// Creates the passphrase of a verifier's key shares, unless it exists.
+fn passphrase(path: &Path) -> Result<(), Failure> {
+    match file::read_private(path) {
+        Err(FileError::Missing { .. }) => create_passphrase(path, &mut world::rng()),
+        found => Ok(found.map(drop)?),
+    }
+}
+
+/// Reads the private TLS key, or creates it. Returns the public key in base64.
+fn tls_key(path: &Path) -> Result<String, Failure> {
+    let key = match file::read_private(path) {
+        Err(FileError::Missing { .. }) => {
+            let key = KeyPair::generate().map_err(|error| {
+                let text = format!("cannot create a TLS key: {error}");
+                Failure::new(ExitCode::Error, text)
+            })?;
+            let pem = Zeroizing::new(key.serialize_pem());
+            file::create_file(path, pem.as_bytes(), Access::Private)?;
+            key
+        }
+        found => {
+            let pem = found?;
+            KeyPair::from_pem(&String::from_utf8_lossy(&pem)).map_err(|error| {
+                let text = format!("{} is not a TLS key: {error}", path.display());
+                Failure::new(ExitCode::Usage, text)
+                    .hint("move the file away, and repeat the command: it creates a new key")
+            })?
+        }
+    };
+    Ok(BASE64_STANDARD.encode(key.subject_public_key_info()))
+}
+
+/// Writes the public file. An existing file must say the same.
+fn write(path: &Path, enrolment: &Enrolment) -> Result<(), Failure> {
+    let text = enrolment::print(enrolment)?;
+    match file::create_file(path, text.as_bytes(), Access::Public) {
+        Err(FileError::Exists { .. }) => {}
+        created => return Ok(created?),
+    }
+    let found = enrolment::read(path)?;
+    let differences = [
+        ("address", found.address != enrolment.address),
+        ("failure domain", found.domain != enrolment.domain),
+        ("build", found.build != enrolment.build),
+        (
+            "keys",
+            found.keys != enrolment.keys || found.tls_key != enrolment.tls_key,
+        ),
+        ("name", found.party() != enrolment.party()),
+    ];
+    let differences = differences.iter().filter(|(_, differs)| *differs);
+    let named: Vec<&str> = differences.map(|(what, _)| *what).collect();
+    if named.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "{} already exists with another {}",
+        path.display(),
+        named.join(", ")
+    );
+    Err(Failure::new(ExitCode::Usage, text)
+        .hint("to write it anew, delete this file and repeat the command: the keys stay the same"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    /// Arguments for a node with an empty program.
+    fn node(folder: &Path) -> Enrol {
+        Enrol {
+            role: PartyRole::Node,
+            name: "n1".to_owned(),
+            folder: folder.join("redlatch"),
+            address: Some("N1.example.com".to_owned()),
+            domain: Some("berlin".parse().expect("a name")),
+            program: Some("/dev/null".into()),
+        }
+    }
+
+    fn person(folder: &Path) -> Enrol {
+        Enrol {
+            role: PartyRole::Person,
+            name: "anna".to_owned(),
+            address: None,
+            domain: None,
+            program: None,
+            ..node(folder)
+        }
+    }
+
+    fn refused(arguments: &Enrol) -> String {
+        let failure = enrol(arguments).expect_err("it must be refused");
+        assert_eq!(failure.code, ExitCode::Usage, "{failure}");
+        failure.to_string()
+    }
+
+    #[test]
+    fn draws_private_keys_and_leaves_one_public_file() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let arguments = node(folder.path());
+        let (enrolment, file) = enrol(&arguments).expect("enrolled");
+        assert_eq!(enrolment.check(), Ok(()));
+        assert_eq!(enrolment.address, "n1.example.com");
+        assert_eq!(enrolment::read(&file).as_ref(), Ok(&enrolment));
+        for name in [
+            "keys/log.key",
+            "keys/cosigner.key",
+            "keys/record.key",
+            "tls/tls.key",
+        ] {
+            let found = std::fs::metadata(arguments.folder.join(name)).expect("the key must exist");
+            assert_eq!(found.permissions().mode() & 0o777, 0o600, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_repeated_enrolment_keeps_the_keys() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let arguments = node(folder.path());
+        let (first, file) = enrol(&arguments).expect("enrolled");
+        assert_eq!(enrol(&arguments).expect("the same").0, first);
+        // As if the command had been killed before it wrote the last files.
+        std::fs::remove_file(&file).expect("removed");
+        std::fs::remove_file(arguments.folder.join("keys/record.key")).expect("removed");
+        let (finished, _) = enrol(&arguments).expect("finished");
+        assert_eq!(finished.keys["log"], first.keys["log"]);
+        assert_ne!(finished.keys["record"], first.keys["record"]);
+        assert_eq!(finished.tls_key, first.tls_key);
+    }
+
+    #[test]
+    fn refuses_another_party_in_the_same_folder() {
+        let folder = tempfile::tempdir().expect("a folder");
+        enrol(&node(folder.path())).expect("enrolled");
+        let text = refused(&person(folder.path()));
+        assert!(
+            text.contains("node/n1") && text.contains("person/anna"),
+            "{text}"
+        );
+        let renamed = Enrol {
+            name: "n2".to_owned(),
+            ..node(folder.path())
+        };
+        assert!(refused(&renamed).contains("node/n1"));
+    }
+
+    #[test]
+    fn refuses_to_change_a_finished_enrolment() {
+        let folder = tempfile::tempdir().expect("a folder");
+        enrol(&node(folder.path())).expect("enrolled");
+        let moved = Enrol {
+            address: Some("other.example.com".to_owned()),
+            ..node(folder.path())
+        };
+        assert!(refused(&moved).contains("another address"));
+    }
+
+    #[test]
+    fn refuses_a_key_that_others_can_read() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let arguments = node(folder.path());
+        enrol(&arguments).expect("enrolled");
+        for name in ["keys/log.key", "tls/tls.key"] {
+            let path = arguments.folder.join(name);
+            let set = |mode| std::fs::set_permissions(&path, PermissionsExt::from_mode(mode));
+            set(0o644).expect("changed");
+            assert!(
+                refused(&arguments).contains("can be read by others"),
+                "{name}"
+            );
+            set(0o600).expect("changed");
+        }
+    }
+
+    #[test]
+    fn a_verifier_also_gets_a_passphrase() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let arguments = Enrol {
+            role: PartyRole::Verifier,
+            name: "v1".to_owned(),
+            ..node(folder.path())
+        };
+        let path = arguments.folder.join("keys/share.passphrase");
+        enrol(&arguments).expect("enrolled");
+        let first = file::read_private(&path).expect("private");
+        enrol(&arguments).expect("the same");
+        assert_eq!(file::read_private(&path).expect("private"), first);
+    }
+
+    #[test]
+    fn refuses_options_that_do_not_fit_the_role() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let cases = [
+            (
+                Enrol {
+                    address: None,
+                    ..node(folder.path())
+                },
+                "needs --address and --domain",
+            ),
+            (
+                Enrol {
+                    domain: None,
+                    ..node(folder.path())
+                },
+                "needs --address and --domain",
+            ),
+            (
+                Enrol {
+                    address: Some("n1:7400".into()),
+                    ..node(folder.path())
+                },
+                "has a port",
+            ),
+            (
+                Enrol {
+                    program: Some("/none/there".into()),
+                    ..node(folder.path())
+                },
+                "cannot read the program",
+            ),
+            (
+                Enrol {
+                    address: Some("a".into()),
+                    ..person(folder.path())
+                },
+                "has no --address",
+            ),
+            (
+                Enrol {
+                    name: "a/b".into(),
+                    ..person(folder.path())
+                },
+                "has a /",
+            ),
+            (
+                Enrol {
+                    name: "Anna".into(),
+                    ..person(folder.path())
+                },
+                "is no name",
+            ),
+        ];
+        for (arguments, expected) in cases {
+            let text = refused(&arguments);
+            assert!(text.contains(expected), "{text}");
+            assert!(!arguments.folder.exists(), "nothing may be written: {text}");
+        }
+    }
+}

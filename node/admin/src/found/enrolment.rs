@@ -1,0 +1,517 @@
+//! The public file of one party: `NAME.enrol`. `redlatch enrol` writes it on the host that has the private keys.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::{Role, file, text};
+use redlatch_types::records::ActorKind;
+use redlatch_types::sign::check_key;
+use redlatch_types::{Digest, Name, PublicKey};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// The version of the file that this build writes and reads.
+pub(crate) const VERSION: u32 = 1;
+
+/// Names that the journal uses for itself.
+const RESERVED_NAMES: [&str; 3] = ["journal", "owner", "root"];
+/// The beginning of every uncompressed P-256 key in DER (RFC 5480). The 64 bytes of the point follow.
+const P256_KEY_START: &str = "3059301306072a8648ce3d020106082a8648ce3d03010703420004";
+const P256_KEY_BYTES: usize = 91;
+/// Lengths of a domain, and of one of its labels (RFC 1035 §2.3.4).
+const DOMAIN_LEN_MAX: usize = 253;
+const LABEL_LEN_MAX: usize = 63;
+
+/// What a party does in the organism.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
+)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum PartyRole {
+    Node,
+    Verifier,
+    Sentinel,
+    Actuator,
+    Agent,
+    Gate,
+    Runner,
+    Operator,
+    Person,
+}
+
+impl PartyRole {
+    /// Whether the party has a seat in the roster. All others are subjects.
+    pub(crate) fn has_seat(self) -> bool {
+        self.actor_kind().is_none()
+    }
+
+    /// The kind of the subject. `None` for a seat.
+    pub(crate) fn actor_kind(self) -> Option<ActorKind> {
+        match self {
+            PartyRole::Node | PartyRole::Verifier | PartyRole::Sentinel | PartyRole::Actuator => {
+                None
+            }
+            PartyRole::Agent => Some(ActorKind::Agent),
+            PartyRole::Gate => Some(ActorKind::Gate),
+            PartyRole::Runner => Some(ActorKind::Runner),
+            PartyRole::Operator => Some(ActorKind::Operator),
+            PartyRole::Person => Some(ActorKind::Human),
+        }
+    }
+
+    /// The role in the party's certificate.
+    pub(crate) fn tls_role(self) -> Role {
+        match self {
+            PartyRole::Node => Role::Node,
+            PartyRole::Verifier => Role::Verifier,
+            PartyRole::Sentinel => Role::Sentinel,
+            PartyRole::Actuator => Role::Actuator,
+            PartyRole::Agent | PartyRole::Person => Role::Client,
+            PartyRole::Gate => Role::Gate,
+            PartyRole::Runner => Role::Runner,
+            PartyRole::Operator => Role::Operator,
+        }
+    }
+
+    /// The signing keys of the party, by purpose. `NAME.key` is the file of each private key.
+    pub(crate) fn key_names(self) -> &'static [&'static str] {
+        match self {
+            PartyRole::Node => &["log", "cosigner", "record"],
+            PartyRole::Verifier => &["vote", "witness"],
+            _ => &["signing"],
+        }
+    }
+}
+
+impl fmt::Display for PartyRole {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            PartyRole::Node => "node",
+            PartyRole::Verifier => "verifier",
+            PartyRole::Sentinel => "sentinel",
+            PartyRole::Actuator => "actuator",
+            PartyRole::Agent => "agent",
+            PartyRole::Gate => "gate",
+            PartyRole::Runner => "runner",
+            PartyRole::Operator => "operator",
+            PartyRole::Person => "person",
+        })
+    }
+}
+
+/// The content of the file, as TOML.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Enrolment {
+    pub version: u32,
+    pub role: PartyRole,
+    pub name: String,
+    /// Host name or IP address at which the other parties reach a seat. Empty for subjects.
+    #[serde(default)]
+    pub address: String,
+    /// What a seat shares with others that may fail together, for example a data centre. Empty for subjects.
+    #[serde(default)]
+    pub(crate) domain: String,
+    /// SHA-256 of the program that a seat runs, hexadecimal. Empty for subjects.
+    #[serde(default)]
+    pub build: String,
+    /// Public keys by purpose, hexadecimal: see [`PartyRole::key_names`].
+    pub keys: BTreeMap<String, String>,
+    /// The public TLS key (SubjectPublicKeyInfo), base64.
+    pub(crate) tls_key: String,
+}
+
+impl Enrolment {
+    /// Role and name, for example `node/n1`.
+    pub(crate) fn party(&self) -> String {
+        format!("{}/{}", self.role, self.name)
+    }
+
+    /// A short text over the whole content, which two people compare by voice: 24 hexadecimal digits in groups of four.
+    pub(crate) fn fingerprint(&self) -> String {
+        let content = serde_json::to_vec(self).expect("texts and numbers are JSON");
+        let digits = Digest::of(&content).to_string();
+        let groups: Vec<&str> = (0..6).map(|n| &digits[4 * n..4 * n + 4]).collect();
+        groups.join(" ")
+    }
+
+    /// Accepts capitals and blanks where they have no meaning.
+    pub(super) fn normalize(&mut self) {
+        for digits in self.keys.values_mut().chain([&mut self.build]) {
+            if let Some(plain) = text::pasted_id(digits) {
+                *digits = plain;
+            }
+        }
+        self.address.make_ascii_lowercase();
+    }
+
+    /// Checks every value. A file that others have edited or cut off is refused here.
+    ///
+    /// # Errors
+    /// [`Mistake`] that names the value.
+    pub(crate) fn check(&self) -> Result<(), Mistake> {
+        check_name(&self.name).map_err(Mistake::of("name"))?;
+        if self.role.has_seat() {
+            check_address(&self.address).map_err(Mistake::of("address"))?;
+            Name::new(&self.domain)
+                .map_err(|error| Mistake::of("domain")(format!("the failure domain {error}")))?;
+            self.build
+                .parse::<Digest>()
+                .map_err(|error| Mistake::of("build")(error.to_string()))?;
+        } else {
+            let of_seats = [
+                ("address", &self.address),
+                ("domain", &self.domain),
+                ("build", &self.build),
+            ];
+            if let Some((field, _)) = of_seats.iter().find(|(_, value)| !value.is_empty()) {
+                let text = format!("the role {} has none: delete this line", self.role);
+                return Err(Mistake::of(field)(text));
+            }
+        }
+        self.check_keys()
+    }
+
+    fn check_keys(&self) -> Result<(), Mistake> {
+        let (role, expected) = (self.role, self.role.key_names());
+        if let Some(name) = expected.iter().find(|it| !self.keys.contains_key(**it)) {
+            let text = format!("the role {role} needs the key {name}, which is missing");
+            return Err(Mistake::of("keys")(text));
+        }
+        for (name, key) in &self.keys {
+            if !expected.contains(&name.as_str()) {
+                return Err(Mistake::of(name)(format!(
+                    "the role {role} has no key of this name"
+                )));
+            }
+            let key = key
+                .parse::<PublicKey>()
+                .map_err(|error| Mistake::of(name)(error.to_string()))?;
+            check_key(&key).map_err(|error| Mistake::of(name)(error.to_string()))?;
+        }
+        let is_tls_key = BASE64_STANDARD.decode(&self.tls_key).is_ok_and(|it| {
+            it.len() == P256_KEY_BYTES && hex::encode(&it).starts_with(P256_KEY_START)
+        });
+        match is_tls_key {
+            true => Ok(()),
+            false => Err(Mistake::of("tls_key")(
+                "this is no public P-256 key in base64".to_owned(),
+            )),
+        }
+    }
+}
+
+/// A wrong value in an enrolment.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Mistake {
+    field: String,
+    text: String,
+}
+
+impl Mistake {
+    /// Makes mistakes in one field out of texts.
+    fn of(field: &str) -> impl FnOnce(String) -> Mistake {
+        let field = field.to_owned();
+        move |text| Mistake { field, text }
+    }
+}
+
+impl fmt::Display for Mistake {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.field, self.text)
+    }
+}
+
+/// Checks the name of a party. It becomes part of file names and certificates.
+///
+/// # Errors
+/// What is wrong with the name.
+pub(crate) fn check_name(name: &str) -> Result<(), String> {
+    Name::new(name).map_err(|error| error.to_string())?;
+    if name.contains('/') {
+        return Err(format!("the name {name} has a /: use a-z 0-9 . _ - only"));
+    }
+    match RESERVED_NAMES.contains(&name) {
+        true => Err(format!(
+            "the journal itself uses the name {name}: choose another"
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Checks the address of a seat: a host name, or an IP address.
+///
+/// # Errors
+/// What is wrong with the address.
+pub(crate) fn check_address(address: &str) -> Result<(), String> {
+    let why = if address.is_empty() {
+        "is missing"
+    } else if address.contains("://") {
+        "has a scheme"
+    } else if is_in_brackets(address) {
+        return Ok(());
+    } else if address.parse::<Ipv6Addr>().is_ok() {
+        "must have brackets around it, like [2001:db8::1]"
+    } else if address.contains(':') {
+        "has a port"
+    } else if address
+        .parse::<Ipv4Addr>()
+        .is_ok_and(|it| it.is_unspecified())
+    {
+        "is the address of no host"
+    } else if address.parse::<Ipv4Addr>().is_ok() || is_host_name(address) {
+        return Ok(());
+    } else {
+        "is no host name and no IP address"
+    };
+    Err(format!(
+        "the address {address:?} {why}: write only the name or the IP address at which others reach the host"
+    ))
+}
+
+/// Whether an address is an IPv6 address in brackets, so that a port can follow it.
+fn is_in_brackets(address: &str) -> bool {
+    let inside = address
+        .strip_prefix('[')
+        .and_then(|it| it.strip_suffix(']'));
+    let parsed = inside.and_then(|it| it.parse::<Ipv6Addr>().ok());
+    parsed.is_some_and(|it| !it.is_unspecified())
+}
+
+/// Whether `name` is a domain in lower case. A name that ends in a number would be a wrong IP address.
+fn is_host_name(name: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..=LABEL_LEN_MAX).contains(&label.len())
+            && !label.starts_with('-')
+            && !label.ends_with('-')
+            && label
+                .bytes()
+                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+    };
+    let last = name.rsplit('.').next().unwrap_or_default();
+    name.len() <= DOMAIN_LEN_MAX
+        && name.split('.').all(is_label)
+        && !last.bytes().all(|b| b.is_ascii_digit())
+}
+
+/// Reads an enrolment.
+///
+/// # Errors
+/// [`Failure`] that names the file, the line if there is one, and what is wrong there.
+pub(crate) fn read(path: &Path) -> Result<Enrolment, Failure> {
+    parse(&file::read_file(path)?).map_err(|why| {
+        let text = format!("{} is not a valid enrolment: {why}", path.display());
+        Failure::new(ExitCode::Usage, text).hint(
+            "copy the file from its host again; if it is wrong there, delete it there and repeat redlatch enrol, \
+             which keeps the keys",
+        )
+    })
+}
+
+/// Parses the bytes of an enrolment.
+///
+/// # Errors
+/// What is wrong, with the line if there is one.
+pub(super) fn parse(bytes: &[u8]) -> Result<Enrolment, String> {
+    text::parse(bytes, "#", parse_text)
+}
+
+fn parse_text(text: &str) -> Result<Enrolment, String> {
+    let mut enrolment: Enrolment = from_toml(text, VERSION)?;
+    enrolment.normalize();
+    match enrolment.check() {
+        Ok(()) => Ok(enrolment),
+        Err(mistake) => Err(match line_of(text, &mistake.field) {
+            Some(line) => format!("line {line}: {mistake}"),
+            None => mistake.to_string(),
+        }),
+    }
+}
+
+/// The line that sets `field`, counted from 1.
+fn line_of(text: &str, field: &str) -> Option<usize> {
+    let sets = |line: &str| {
+        let rest = line.trim_start().strip_prefix(field);
+        rest.is_some_and(|it| it.trim_start().starts_with('='))
+    };
+    text.lines().position(sets).map(|index| index + 1)
+}
+
+/// The part of a file that every version has.
+#[derive(Deserialize)]
+struct Versioned {
+    version: u32,
+}
+
+/// Parses TOML of one version. Another version is reported first, because its other keys may be unknown too.
+///
+/// # Errors
+/// What is wrong, with the line.
+pub(super) fn from_toml<T: DeserializeOwned>(text: &str, version: u32) -> Result<T, String> {
+    if let Ok(found) = toml::from_str::<Versioned>(text)
+        && found.version != version
+    {
+        return Err(format!(
+            "it has version {}, but this build reads version {version}: use the same release of redlatch everywhere",
+            found.version
+        ));
+    }
+    toml::from_str(text).map_err(|error| {
+        let before = error.span().and_then(|it| text.get(..it.start));
+        let line = 1 + before.map_or(0, |it| it.matches('\n').count());
+        format!("line {line}: {}", error.message())
+    })
+}
+
+/// Formats an enrolment as TOML, with a comment for people.
+///
+/// # Errors
+/// [`Failure`] if the content cannot be written as TOML.
+pub(crate) fn print(enrolment: &Enrolment) -> Result<String, Failure> {
+    let content = toml::to_string(enrolment).map_err(|error| {
+        let text = format!(
+            "cannot write the enrolment of {}: {error}",
+            enrolment.party()
+        );
+        Failure::new(ExitCode::Error, text)
+    })?;
+    Ok(format!(
+        "# The public keys of {}, for `redlatch found plan`. This file contains no secret.\n{content}",
+        enrolment.party()
+    ))
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use redlatch_types::SigningKey;
+
+    use super::*;
+
+    /// A valid enrolment. Every `number` has other keys.
+    pub(crate) fn party(role: PartyRole, name: &str, number: u8) -> Enrolment {
+        let key = |seed: u8| SigningKey::from_seed([seed; 32]).public_key().to_string();
+        let keys = (4 * number..).zip(role.key_names());
+        let point = hex::encode([number; 64]);
+        let tls_key = hex::decode(format!("{P256_KEY_START}{point}")).expect("digits");
+        let of_seat = |text: String| match role.has_seat() {
+            true => text,
+            false => String::new(),
+        };
+        Enrolment {
+            version: VERSION,
+            role,
+            name: name.to_owned(),
+            address: of_seat(format!("{name}.example.com")),
+            domain: of_seat(format!("domain-{number}")),
+            build: of_seat("ab".repeat(32)),
+            keys: keys
+                .map(|(seed, name)| ((*name).to_owned(), key(seed)))
+                .collect(),
+            tls_key: BASE64_STANDARD.encode(tls_key),
+        }
+    }
+
+    fn refused(text: &str) -> String {
+        parse(text.as_bytes()).expect_err("it must be refused")
+    }
+
+    #[test]
+    fn reads_back_an_enrolment_as_editors_save_it() {
+        for role in [PartyRole::Node, PartyRole::Verifier, PartyRole::Person] {
+            let enrolment = party(role, "n1", 1);
+            let text = print(&enrolment).expect("printed");
+            assert_eq!(parse(text.as_bytes()), Ok(enrolment.clone()));
+            let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+            assert_eq!(parse(windows.as_bytes()), Ok(enrolment.clone()));
+            let capitals = text.replace(&"ab".repeat(32), &"AB".repeat(32));
+            let read = parse(capitals.as_bytes()).expect("the same digits");
+            assert_eq!(read.fingerprint(), enrolment.fingerprint());
+        }
+    }
+
+    #[test]
+    fn names_the_line_and_the_mistake() {
+        let good = print(&party(PartyRole::Node, "n1", 1)).expect("printed");
+        let key = party(PartyRole::Node, "n1", 1).keys["log"].clone();
+        let zeros = "00".repeat(32);
+        let cases = [
+            ("version = 1", "version = 2", "it has version 2"),
+            (
+                "version = 1",
+                "version = 1\nport = 1",
+                "line 3: unknown field `port`",
+            ),
+            ("\"n1\"", "\"n/1\"", "line 4: name: the name n/1 has a /"),
+            (
+                "\"n1\"",
+                "\"owner\"",
+                "the journal itself uses the name owner",
+            ),
+            ("n1.example.com", "n1.example.com:7400", "line 5: address: "),
+            ("n1.example.com", "https://n1.example.com", "has a scheme"),
+            ("n1.example.com", "", "is missing"),
+            ("domain-1", "", "domain: the failure domain"),
+            ("abab", "", "line 7: build: "),
+            (key.as_str(), "0a", "log: "),
+            (
+                key.as_str(),
+                zeros.as_str(),
+                "log: not an acceptable Ed25519 public key",
+            ),
+            ("log = ", "vote = ", "keys: the role node needs the key log"),
+            (
+                "log = ",
+                "vote = \"\"\nlog = ",
+                "vote: the role node has no key of this name",
+            ),
+            ("tls_key = \"", "tls_key = \"A", "line 8: tls_key: "),
+        ];
+        for (old, new, expected) in cases {
+            assert!(good.contains(old), "{old} is not in {good}");
+            let why = refused(&good.replacen(old, new, 1));
+            assert!(why.contains(expected), "{new}: {why}");
+        }
+    }
+
+    #[test]
+    fn subjects_have_no_address() {
+        let good = print(&party(PartyRole::Agent, "agent", 1)).expect("printed");
+        let why = refused(&good.replace("address = \"\"", "address = \"a\""));
+        assert!(why.contains("the role agent has none"), "{why}");
+    }
+
+    #[test]
+    fn accepts_only_addresses_to_which_a_port_can_be_added() {
+        for good in [
+            "n1",
+            "n1.example.com",
+            "10.0.0.1",
+            "[2001:db8::1]",
+            "localhost",
+        ] {
+            assert_eq!(check_address(good), Ok(()));
+        }
+        for bad in [
+            "",
+            "n1:7400",
+            "https://n1",
+            "n1/",
+            "2001:db8::1",
+            "[::1]:7400",
+            "0.0.0.0",
+            "[::]",
+            "1.2.3",
+            "N1",
+            "a b",
+            "-a",
+        ] {
+            assert!(check_address(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,394 @@
+//! `redlatch found plan`: gathers the public files of all parties into one plan.
+//!
+//! ```text
+//!   NAME.enrol, PASSKEY.key ─▶ told apart by content ─▶ safe defaults ─▶ founding.toml ─▶ people edit it
+//!                                                                          └─▶ problems, and what may be missing
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_client::answer::{EnrolledParty, FoundingPlan, Missing};
+use redlatch_client::{Failure, escape};
+use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_RP_ID, approvals_required};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_link::text;
+use redlatch_terminal::Done;
+use redlatch_terminal::output::{self, Format, note};
+use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
+use redlatch_types::{Canonical, Name};
+
+use super::check::{problems, tolerances, warnings};
+use super::enrolment::{self, Enrolment};
+use super::plan::{self, Passkey, Plan, SentinelRules};
+use crate::found::init::stops::{branches, own_resources};
+
+/// Validity of new certificates.
+const CERTIFICATE_DAYS: u32 = 365;
+
+/// Options of `redlatch found plan`.
+#[derive(Args)]
+pub struct Gather {
+    /// The public files of all parties: NAME.enrol from `redlatch enrol`, and the passkeys from `redlatch console
+    /// enrol`.
+    #[arg(required = true, value_name = "FILES")]
+    files: Vec<PathBuf>,
+    /// File for the plan.
+    #[arg(long, value_name = "FILE", default_value = "founding.toml")]
+    out: PathBuf,
+    /// Name of the organism, for people.
+    #[arg(long, default_value = "production")]
+    name: Name,
+    /// Repository whose branches a gate protects; may be repeated.
+    #[arg(long = "repository", value_name = "NAME")]
+    repositories: Vec<Name>,
+    /// Replace a plan that was edited by hand.
+    #[arg(long)]
+    force: bool,
+}
+
+pub(super) fn run(arguments: &Gather, format: Format) -> Done {
+    let plan = gather(arguments)?;
+    write(&arguments.out, &plan, arguments.force)?;
+    let answer = answer(&arguments.out, &plan);
+    output::print(format, &answer, table)?;
+    if answer.problems.is_empty() {
+        note(&format!(
+            "next: compare each fingerprint with its owner by voice, read {0}, and sign it: redlatch found sign {0}",
+            answer.file
+        ));
+        return Ok(0);
+    }
+    note("next: solve the problems, and run the command again with all files, or edit the plan");
+    Ok(ExitCode::Usage as u8)
+}
+
+/// Reads all files, and fills in the defaults.
+fn gather(arguments: &Gather) -> Result<Plan, Failure> {
+    let (mut parties, mut keys) = (Vec::new(), Vec::new());
+    for path in &arguments.files {
+        match read(path)? {
+            Public::Enrolment(enrolment) => parties.push(*enrolment),
+            Public::Passkey(key) => keys.push(*key),
+        }
+    }
+    let repositories = arguments.repositories.iter().map(Name::to_string);
+    Ok(draft(
+        arguments.name.as_str(),
+        repositories.collect(),
+        parties,
+        &keys,
+    ))
+}
+
+/// A public file.
+#[derive(Debug)]
+enum Public {
+    Enrolment(Box<Enrolment>),
+    Passkey(Box<HumanKeyV1>),
+}
+
+/// Reads a public file. Its content says what it is, because passkeys and private keys have the same ending.
+fn read(path: &Path) -> Result<Public, Failure> {
+    let bytes = file::read_file(path)?;
+    if let Ok(key) = HumanKeyV1::from_canonical(&bytes) {
+        return Ok(Public::Passkey(Box::new(key)));
+    }
+    let refused = |why: &str| {
+        let text = format!("{} {why}", path.display());
+        Failure::new(ExitCode::Usage, text)
+    };
+    let Ok(text) = text::decode(&bytes) else {
+        return Err(
+            refused("is neither an enrolment nor a passkey").hint("leave it out, or copy it again")
+        );
+    };
+    if text.contains("PRIVATE KEY-----") {
+        return Err(refused("is a private key").hint(
+            "a private key never leaves its host: delete this copy, and enrol that party again with new keys",
+        ));
+    }
+    Ok(Public::Enrolment(Box::new(enrolment::read(path)?)))
+}
+
+/// A plan with safe defaults: persons decide everything, and no subject has a grant.
+pub(super) fn draft(
+    organism: &str,
+    mut repositories: Vec<String>,
+    mut parties: Vec<Enrolment>,
+    keys: &[HumanKeyV1],
+) -> Plan {
+    repositories.sort();
+    repositories.dedup();
+    parties.sort_by(|a, b| (a.role, &a.name).cmp(&(b.role, &b.name)));
+    parties.dedup();
+    let mut passkeys: Vec<Passkey> = keys.iter().map(Passkey::of).collect();
+    passkeys
+        .sort_by(|a, b| (&a.person, &a.device, &a.record).cmp(&(&b.person, &b.device, &b.record)));
+    passkeys.dedup();
+    let classes: BTreeSet<AttestationClass> = keys.iter().map(|it| it.attestation_class).collect();
+    let classes = classes
+        .iter()
+        .filter(|it| **it != AttestationClass::Software);
+    let mut allowed: Vec<String> = repositories.iter().map(|it| branches(it)).collect();
+    allowed.extend(own_resources());
+    Plan {
+        version: plan::VERSION,
+        organism: organism.to_owned(),
+        approvals: approvals_required(keys),
+        passkey_classes: classes.map(ToString::to_string).collect(),
+        certificate_days: CERTIFICATE_DAYS,
+        relying_parties: relying_parties(keys),
+        builds: builds(&parties),
+        sentinel: SentinelRules {
+            allowed,
+            forbidden: Vec::new(),
+        },
+        repositories,
+        parties,
+        passkeys,
+    }
+}
+
+/// The relying parties of the passkeys, each with the origin of its console.
+fn relying_parties(keys: &[HumanKeyV1]) -> BTreeMap<String, Vec<String>> {
+    let sites = keys
+        .iter()
+        .filter_map(|it| it.relying_party_optional.as_ref());
+    let with_origin = |site: &str| match site {
+        WEBAUTHN_RP_ID => BROWSER_ORIGIN.to_owned(),
+        site => format!("https://{site}"),
+    };
+    sites
+        .map(Text::as_str)
+        .map(|site| (site.to_owned(), vec![with_origin(site)]))
+        .collect()
+}
+
+/// The programs that the hosts have now, by role.
+fn builds(parties: &[Enrolment]) -> BTreeMap<String, Vec<String>> {
+    let mut builds: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for party in parties.iter().filter(|it| it.role.has_seat()) {
+        let of_role = builds.entry(party.role.to_string()).or_default();
+        if !of_role.contains(&party.build) {
+            of_role.push(party.build.clone());
+        }
+    }
+    builds.values_mut().for_each(|it| it.sort());
+    builds
+}
+
+/// Writes the plan. An edited plan is only replaced if the user says so.
+fn write(path: &Path, plan: &Plan, force: bool) -> Result<(), Failure> {
+    let text = plan::print(plan)?;
+    let exists = path.try_exists().unwrap_or(true);
+    if exists && !force && !is_unedited(path)? {
+        let text = format!("{} is not as redlatch found plan wrote it", path.display());
+        return Err(Failure::new(ExitCode::Usage, text).hint(
+            "write the new plan to another file with --out, or replace the edited one with --force",
+        ));
+    }
+    Ok(file::replace_file(path, text.as_bytes(), Access::Public)?)
+}
+
+/// Whether this tool would write the same plan again from the parties and passkeys in it.
+fn is_unedited(path: &Path) -> Result<bool, Failure> {
+    let found = file::read_file(path)?;
+    let Ok(old) = plan::read(path) else {
+        return Ok(false);
+    };
+    let keys: Option<Vec<HumanKeyV1>> = old.passkeys.iter().map(Passkey::key).collect();
+    let Some(keys) = keys else {
+        return Ok(false);
+    };
+    let again = draft(&old.organism, old.repositories, old.parties, &keys);
+    Ok(plan::print(&again)?.as_bytes() == found)
+}
+
+fn answer(file: &Path, plan: &Plan) -> FoundingPlan {
+    let tolerances = tolerances(plan);
+    let parties = plan.parties.iter().map(|it| EnrolledParty {
+        party: it.party(),
+        fingerprint: it.fingerprint(),
+    });
+    FoundingPlan {
+        file: file.display().to_string(),
+        parties: parties.collect(),
+        problems: problems(plan),
+        warnings: warnings(plan),
+        hosts: tolerances.hosts,
+        domains: tolerances.domains,
+        persons: tolerances.persons,
+    }
+}
+
+/// The answer as text for people.
+fn table(answer: &FoundingPlan) -> String {
+    let row = |it: &EnrolledParty| vec![it.party.clone(), it.fingerprint.clone()];
+    let rows: Vec<Vec<String>> = answer.parties.iter().map(row).collect();
+    let mut text = output::table(&["PARTY", "FINGERPRINT"], &rows);
+    text.push('\n');
+    text.push_str(&output::lines(&[
+        ("plan", answer.file.clone()),
+        ("hosts", sentence(&answer.hosts, "host")),
+        ("domains", sentence(&answer.domains, "failure domain")),
+        ("persons", sentence(&answer.persons, "person")),
+    ]));
+    let problems = answer.problems.iter().map(|it| ("problem", it));
+    let warnings = answer.warnings.iter().map(|it| ("warning", it));
+    for (kind, it) in problems.chain(warnings) {
+        text.push_str(&format!("{kind}: {}\n", escape::value(it)));
+    }
+    text
+}
+
+/// Says which single one of a kind may be missing.
+pub(super) fn sentence(missing: &Missing, kind: &str) -> String {
+    let (spare, needed) = (missing.may_be_missing.join(", "), missing.needed.join(", "));
+    match (spare.is_empty(), needed.is_empty()) {
+        (true, _) => format!("no {kind} may be missing"),
+        (false, true) => format!("any single {kind} may be missing"),
+        (false, false) => {
+            format!("one of {spare} may be missing; nothing is decided without {needed}")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::found::check::tests::{complete, passkey};
+    use crate::found::enrolment::PartyRole;
+    use crate::found::enrolment::tests::party;
+
+    /// Writes the files of a complete organism, and returns the arguments for them.
+    fn arguments(folder: &Path) -> Gather {
+        let plan = complete();
+        let mut files = Vec::new();
+        for (index, party) in plan.parties.iter().enumerate() {
+            let path = folder.join(format!("{index}.enrol"));
+            let text = enrolment::print(party).expect("printed");
+            std::fs::write(&path, text).expect("written");
+            files.push(path);
+        }
+        for (index, passkey) in plan.passkeys.iter().enumerate() {
+            let path = folder.join(format!("{index}.key"));
+            let key = passkey.key().expect("a record");
+            std::fs::write(&path, key.to_canonical()).expect("written");
+            files.push(path);
+        }
+        Gather {
+            files,
+            out: folder.join("founding.toml"),
+            name: "test".parse().expect("a name"),
+            repositories: vec!["demo".parse().expect("a name")],
+            force: false,
+        }
+    }
+
+    #[test]
+    fn gathers_all_files_into_a_plan_without_problems() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let arguments = arguments(folder.path());
+        assert_eq!(run(&arguments, Format::Json), Ok(0));
+        let plan = plan::read(&arguments.out).expect("a plan");
+        assert_eq!(plan, complete());
+        assert_eq!(plan.approvals, 1);
+        assert_eq!(plan.passkey_classes, ["hardware"]);
+        assert_eq!(plan.relying_parties["localhost"], ["http://localhost:7480"]);
+        assert_eq!(plan.builds["node"].len(), 1);
+        assert!(
+            plan.sentinel
+                .allowed
+                .contains(&"demo:refs/heads/".to_owned())
+        );
+        assert!(
+            plan.sentinel
+                .allowed
+                .contains(&"organism:grounds".to_owned())
+        );
+    }
+
+    #[test]
+    fn replaces_its_own_plan_but_no_edited_one() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let all = arguments(folder.path());
+        let few = Gather {
+            files: all.files[..2].to_vec(),
+            ..arguments(folder.path())
+        };
+        assert_eq!(
+            run(&few, Format::Json),
+            Ok(2),
+            "an incomplete plan has problems"
+        );
+        assert_eq!(run(&all, Format::Json), Ok(0));
+        let text = std::fs::read_to_string(&all.out).expect("a plan");
+        let edited = text.replace("certificate_days = 365", "certificate_days = 90");
+        std::fs::write(&all.out, &edited).expect("written");
+        let refused = run(&all, Format::Json).expect_err("it was edited");
+        assert_eq!(refused.code, ExitCode::Usage);
+        assert_eq!(std::fs::read_to_string(&all.out).expect("a plan"), edited);
+        let forced = Gather { force: true, ..all };
+        assert_eq!(run(&forced, Format::Json), Ok(0));
+        assert_eq!(std::fs::read_to_string(&forced.out).expect("a plan"), text);
+    }
+
+    #[test]
+    fn refuses_files_of_another_kind() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("file.key");
+        let cases: [(&[u8], &str); 3] = [
+            (b"-----BEGIN PRIVATE KEY-----\n", "is a private key"),
+            (b"\xff\x00\x80", "neither an enrolment nor a passkey"),
+            (
+                b"version = 1\n",
+                "is not a valid enrolment: line 1: missing field",
+            ),
+        ];
+        for (bytes, expected) in cases {
+            std::fs::write(&path, bytes).expect("written");
+            let failure = read(&path).expect_err("it must be refused");
+            assert!(failure.text.contains(expected), "{failure}");
+        }
+    }
+
+    #[test]
+    fn names_relying_parties_and_classes_that_the_persons_brought() {
+        let mut key = passkey("anna", 1);
+        key.relying_party_optional = Some(Text::lossy("login.example.com"));
+        key.attestation_class = AttestationClass::Platform;
+        let plan = draft(
+            "test",
+            Vec::new(),
+            vec![party(PartyRole::Node, "n1", 1)],
+            &[key],
+        );
+        assert_eq!(plan.passkey_classes, ["platform"]);
+        assert_eq!(
+            plan.relying_parties["login.example.com"],
+            ["https://login.example.com"]
+        );
+    }
+
+    #[test]
+    fn says_what_may_be_missing() {
+        let missing = |spare: &[&str], needed: &[&str]| {
+            let names =
+                |it: &[&str]| -> Vec<String> { it.iter().map(ToString::to_string).collect() };
+            let missing = Missing {
+                may_be_missing: names(spare),
+                needed: names(needed),
+            };
+            sentence(&missing, "host")
+        };
+        assert_eq!(missing(&["a"], &[]), "any single host may be missing");
+        assert_eq!(missing(&[], &["a"]), "no host may be missing");
+        assert_eq!(
+            missing(&["a", "b"], &["c"]),
+            "one of a, b may be missing; nothing is decided without c"
+        );
+    }
+}

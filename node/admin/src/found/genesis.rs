@@ -1,0 +1,314 @@
+//! The genesis of a production organism, from the founding plan.
+//!
+//! It starts in HUMAN_GATED at epoch 1 and has no grants. The roster pins what the processes compute about themselves:
+//! the digest of the list of allowed builds, and the digest of the rules that `redlatch install` writes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::str::FromStr;
+
+use redlatch_client::Failure;
+use redlatch_journal::founding::{self, Terms};
+use redlatch_journal::registry::SERVED_LEVEL;
+use redlatch_link::config::ExplicitSettings;
+use redlatch_link::exit::ExitCode;
+use redlatch_service::pins::{self, SentinelPolicy};
+use redlatch_types::pins::any_build;
+use redlatch_types::records::{
+    ActorKind, AttestationClass, ClientIdentityV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,
+    OrganismKind, PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
+};
+use redlatch_types::{Digest, Name, NodeId, PublicKey, RosterEpoch, SubjectId};
+use serde::Serialize;
+
+use super::enrolment::{Enrolment, PartyRole};
+use super::plan::{Passkey, Plan, SentinelRules};
+
+/// Builds the genesis. The caller signs it with the key of `root`.
+///
+/// # Errors
+/// [`Failure`] if the plan has a value that no record can hold, or not exactly one sentinel and one actuator.
+pub(crate) fn of(
+    plan: &Plan,
+    root: PublicKey,
+    created_at: u64,
+    nonce: Digest,
+) -> Result<GenesisV1, Failure> {
+    let relying_parties = relying_parties(plan)?;
+    let first = relying_parties.first().map(|it| it.rp_id.clone());
+    Ok(founding::genesis(Terms {
+        organism_name: parsed("organism", &plan.organism)?,
+        kind: OrganismKind::Production,
+        created_at,
+        nonce,
+        root,
+        roster: roster(plan)?,
+        subjects: subjects(plan, created_at)?,
+        human_keys: plan
+            .passkeys
+            .iter()
+            .map(human_key)
+            .collect::<Result<_, _>>()?,
+        human_attestation_classes: passkey_classes(plan)?,
+        human_approvals_required: plan.approvals,
+        webauthn_rp_id: first.ok_or_else(|| wrong("relying_parties", &"no site is named"))?,
+        // Every passkey names its relying party, which is in the list below.
+        webauthn_origins: Vec::new(),
+        relying_parties,
+        objectives: Vec::new(),
+        grants: Vec::new(),
+        policy_clauses: Vec::new(),
+        feature_level: SERVED_LEVEL,
+    }))
+}
+
+/// The content of the file with the builds that a role may run. `None` if the plan allows every build.
+pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
+    let listed = plan.builds.get(&role.to_string())?;
+    let sorted: BTreeSet<String> = listed.iter().map(|it| it.to_lowercase()).collect();
+    let lines: String = sorted.iter().map(|build| format!("{build}\n")).collect();
+    (!lines.is_empty()).then_some(lines)
+}
+
+fn builds_digest(plan: &Plan, role: PartyRole) -> Digest {
+    builds(plan, role).map_or_else(any_build, |lines| Digest::of(lines.as_bytes()))
+}
+
+/// The settings of the sentinel that a founding plan can change.
+#[derive(Default, Serialize)]
+struct Rules {
+    allowed: Vec<String>,
+    forbidden: Vec<String>,
+}
+
+/// The digest that a sentinel with exactly these rules computes at its start.
+fn sentinel_policy(rules: &SentinelRules) -> Result<Digest, Failure> {
+    let rules = Rules {
+        allowed: rules.allowed.clone(),
+        forbidden: rules.forbidden.clone(),
+    };
+    let policy = SentinelPolicy {
+        cedar: None,
+        rules: ExplicitSettings::by(&rules)?,
+        tripwires: Vec::new(),
+        signals: Vec::new(),
+    };
+    Ok(pins::policy_digest(&policy)?)
+}
+
+/// The digest of a party without rules.
+fn no_policy() -> Result<Digest, Failure> {
+    Ok(pins::policy_digest(&BTreeMap::<String, String>::new())?)
+}
+
+fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
+    let nodes = plan.of_role(PartyRole::Node).zip(1..);
+    let verifiers = plan.of_role(PartyRole::Verifier).zip(1..);
+    let verifiers = verifiers.map(|(party, number)| verifier(plan, party, number));
+    Ok(RosterV1 {
+        roster_epoch: RosterEpoch(1),
+        nodes: nodes
+            .map(|(party, number)| node(party, number))
+            .collect::<Result<_, _>>()?,
+        verifiers: verifiers.collect::<Result<_, _>>()?,
+        sentinel: pinned(plan, PartyRole::Sentinel, sentinel_policy(&plan.sentinel)?)?,
+        actuator: pinned(plan, PartyRole::Actuator, no_policy()?)?,
+    })
+}
+
+fn node(party: &Enrolment, number: u64) -> Result<RosterNode, Failure> {
+    Ok(RosterNode {
+        node_id: NodeId(number),
+        name: name(party)?,
+        seat: Seat::Voter,
+        log_key: key(party, "log")?,
+        cosigner_key: key(party, "cosigner")?,
+        record_key: key(party, "record")?,
+    })
+}
+
+fn verifier(plan: &Plan, party: &Enrolment, identifier: u16) -> Result<RosterVerifier, Failure> {
+    Ok(RosterVerifier {
+        verifier_id: name(party)?,
+        identifier,
+        failure_domain: parsed(&format!("domain of {}", party.party()), &party.domain)?,
+        vote_key: key(party, "vote")?,
+        witness_key: key(party, "witness")?,
+        builds_digest: builds_digest(plan, PartyRole::Verifier),
+        policy_digest: no_policy()?,
+    })
+}
+
+fn pinned(plan: &Plan, role: PartyRole, policy_digest: Digest) -> Result<PinnedParty, Failure> {
+    let mut parties = plan.of_role(role);
+    let (Some(party), None) = (parties.next(), parties.next()) else {
+        return Err(wrong(
+            "parties",
+            &format!("there must be exactly one {role}"),
+        ));
+    };
+    Ok(PinnedParty {
+        name: name(party)?,
+        key: key(party, "signing")?,
+        builds_digest: builds_digest(plan, role),
+        policy_digest,
+        added_builds: Vec::new(),
+        added_policies: Vec::new(),
+    })
+}
+
+/// All parties without a seat. Each acts on the repositories. Persons and operators also act on the organism.
+fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failure> {
+    let repositories = plan.repositories.iter();
+    let repositories = repositories.map(|it| parsed::<Name>("repositories", it));
+    let repositories: Vec<Name> = repositories.collect::<Result<_, _>>()?;
+    let organism: Name = parsed("realm", ORGANISM_REALM)?;
+    let mut subjects = Vec::new();
+    for party in &plan.parties {
+        let Some(actor_kind) = party.role.actor_kind() else {
+            continue;
+        };
+        let mut scopes = repositories.clone();
+        if matches!(actor_kind, ActorKind::Human | ActorKind::Operator) {
+            scopes.push(organism.clone());
+        }
+        subjects.push(ClientIdentityV1 {
+            subject_id: name(party)?,
+            actor_kind,
+            public_key: key(party, "signing")?,
+            app_host_identity: Text::lossy("founding plan"),
+            enrollment_evidence: Digest::of(party.fingerprint().as_bytes()),
+            scopes,
+            issuer: parsed::<SubjectId>("issuer", "root")?,
+            created_at,
+            revoked_at_optional: None,
+            person_optional: None,
+        });
+    }
+    Ok(subjects)
+}
+
+/// Reads the record of a passkey.
+///
+/// # Errors
+/// [`Failure`] if the record cannot be read, or belongs to another person.
+pub(crate) fn human_key(passkey: &Passkey) -> Result<HumanKeyV1, Failure> {
+    let own = passkey
+        .key()
+        .filter(|it| it.subject_id.as_str() == passkey.person);
+    own.ok_or_else(|| {
+        let place = format!("passkey {} of {}", passkey.device, passkey.person);
+        wrong(&place, &"it is not the record of a passkey of this person")
+    })
+}
+
+fn passkey_classes(plan: &Plan) -> Result<Vec<AttestationClass>, Failure> {
+    let classes = plan.passkey_classes.iter();
+    let classes = classes.map(|it| parsed::<AttestationClass>("passkey_classes", it));
+    let classes: BTreeSet<AttestationClass> = classes.collect::<Result<_, _>>()?;
+    Ok(classes.into_iter().collect())
+}
+
+fn relying_parties(plan: &Plan) -> Result<Vec<RelyingPartyV1>, Failure> {
+    let text = |text: &str| Text::new(text).map_err(|error| wrong("relying_parties", &error));
+    let party = |(domain, origins): (&String, &Vec<String>)| -> Result<RelyingPartyV1, Failure> {
+        Ok(RelyingPartyV1 {
+            rp_id: text(domain)?,
+            origins: origins
+                .iter()
+                .map(|it| text(it))
+                .collect::<Result<_, _>>()?,
+        })
+    };
+    plan.relying_parties.iter().map(party).collect()
+}
+
+/// The name of a party, in the type that its record needs.
+fn name<T: FromStr<Err: Display>>(party: &Enrolment) -> Result<T, Failure> {
+    parsed(&format!("name of {}", party.party()), &party.name)
+}
+
+fn key(party: &Enrolment, purpose: &str) -> Result<PublicKey, Failure> {
+    let place = format!("{purpose} key of {}", party.party());
+    match party.keys.get(purpose) {
+        Some(key) => parsed(&place, key),
+        None => Err(wrong(&place, &"it is missing")),
+    }
+}
+
+fn parsed<T: FromStr<Err: Display>>(place: &str, text: &str) -> Result<T, Failure> {
+    text.parse::<T>().map_err(|error| wrong(place, &error))
+}
+
+fn wrong(place: &str, fault: &dyn Display) -> Failure {
+    Failure::new(
+        ExitCode::Usage,
+        format!("the founding plan is wrong: {place}: {fault}"),
+    )
+    .hint("create the plan again with redlatch found plan, from the parties' files")
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::Mode;
+    use redlatch_types::{Envelope, SigningKey};
+
+    use super::super::samples;
+    use super::*;
+    use crate::found::init::try_genesis;
+
+    #[test]
+    fn the_nodes_accept_the_genesis_of_a_full_plan() {
+        let root = SigningKey::from_seed([9; 32]);
+        let made = of(
+            &samples::plan(),
+            root.public_key(),
+            samples::CREATED_AT,
+            Digest::ZERO,
+        );
+        let made = made.expect("a genesis");
+        try_genesis(&Envelope::seal(made.scope(), &root, &made)).expect("accepted");
+        assert_eq!(made.kind, OrganismKind::Production);
+        assert!(made.grants.is_empty());
+        let modes: Vec<Mode> = made
+            .activations
+            .iter()
+            .map(|it| it.activated_mode)
+            .collect();
+        assert_eq!(modes, [Mode::HumanGated]);
+    }
+
+    #[test]
+    fn pins_the_rules_as_the_sentinel_prints_them() {
+        let digest = |allowed: &[&str], forbidden: &[&str]| {
+            let texts =
+                |list: &[&str]| -> Vec<String> { list.iter().map(|it| (*it).to_owned()).collect() };
+            let (allowed, forbidden) = (texts(allowed), texts(forbidden));
+            sentinel_policy(&SentinelRules { allowed, forbidden }).expect("a digest")
+        };
+        let printed = "tripwires = []\nsignals = []\n\n[rules]\n";
+        assert_eq!(digest(&[], &[]), Digest::of(printed.as_bytes()));
+        assert_ne!(digest(&["a:b"], &[]), digest(&["a:b"], &["a:b/c"]));
+        assert_eq!(no_policy().expect("a digest"), Digest::of(b""));
+    }
+
+    #[test]
+    fn a_list_of_builds_has_the_form_that_processes_read() {
+        let mut plan = samples::plan();
+        let (a, b) = ("0a".repeat(32), "0b".repeat(32));
+        let listed = vec![b.to_uppercase(), a.clone(), b.clone()];
+        plan.builds = BTreeMap::from([("sentinel".to_owned(), listed)]);
+        let text = builds(&plan, PartyRole::Sentinel);
+        assert_eq!(text, Some(format!("{a}\n{b}\n")));
+        assert_eq!(builds(&plan, PartyRole::Actuator), None);
+        assert_eq!(builds_digest(&plan, PartyRole::Actuator), any_build());
+    }
+
+    #[test]
+    fn refuses_a_passkey_of_another_person() {
+        let mut plan = samples::plan();
+        plan.passkeys[0].person = "mallory".to_owned();
+        let made = of(&plan, PublicKey([1; 32]), samples::CREATED_AT, Digest::ZERO);
+        assert!(made.expect_err("refused").text.contains("mallory"));
+    }
+}

@@ -1,0 +1,497 @@
+//! `redlatch init --dev`: creates a complete development organism in one folder.
+//!
+//! ```text
+//!   genesis.cbor  trust-policy.txt           public; what an auditor needs
+//!   authority/    ca.pem ca.key root.key     kept offline in production
+//!   nodes/n1/     node.toml, keys, data/     one folder per process, readable only by its owner
+//!   verifiers/v1/ sentinel/ actuator/        NAME.toml, keys, data/
+//!   clients/agent/ operator/ runner/ gate/   client.toml, keys; the gate also has gate.toml
+//!   clients/approver/ deputy/                persons: client.toml, keys, and a software authenticator;
+//!                                            with --person-key the persons of the given passkeys instead
+//!   logs/ run/                               written by `redlatch dev`
+//! ```
+//!
+//! The keys of all parties are on one disk. So the origin of this organism begins with `redlatch-dev`, and production
+//! policies reject its receipts. The command never changes a folder that is not empty.
+
+pub mod certificates;
+pub mod configs;
+pub(crate) mod keys;
+pub(crate) mod stops;
+pub(crate) mod verifiers;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::answer::CreatedOrganism;
+use redlatch_journal::development::{Parties, genesis, genesis_for_benchmarks};
+use redlatch_journal::{EntryId, State};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_link::{Role, world};
+use redlatch_terminal::Done;
+use redlatch_terminal::output::{self, Format};
+use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::command::RawCommand;
+use redlatch_types::policy::Policy;
+use redlatch_types::records::{GenesisV1, OrganismKind};
+use redlatch_types::{Canonical, Envelope, Name, Refusal};
+
+use certificates::Authority;
+use keys::Keys;
+
+/// Options of `redlatch init`.
+#[derive(Args)]
+pub struct InitArguments {
+    /// Folder for the new development organism. It must be empty or not exist.
+    #[arg(long, value_name = "DIR")]
+    dev: Option<PathBuf>,
+    #[command(flatten)]
+    shape: Shape,
+}
+
+/// Size and names of a development organism.
+#[derive(Args, Clone)]
+pub struct Shape {
+    /// Number of nodes: 3 or 5.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=5))]
+    nodes: u8,
+    /// Name of the organism.
+    #[arg(long, default_value = "dev")]
+    name: Name,
+    /// Name of the repository in which the agent may land commits.
+    #[arg(long, default_value = "demo")]
+    repository: Name,
+    /// Public record of a passkey, from `redlatch console enrol`; may be repeated. The persons of these passkeys are
+    /// then the only persons of the organism.
+    #[arg(long = "person-key", value_name = "FILE")]
+    person_keys: Vec<PathBuf>,
+    /// Whether agents may land below `refs/bench/` by policy, without a ballot.
+    #[arg(skip)]
+    for_benchmarks: bool,
+}
+
+impl Shape {
+    /// The organism that a benchmark creates for itself.
+    ///
+    /// # Errors
+    /// [`Failure`] if a constant is not a valid name.
+    pub fn for_benchmarks() -> Result<Shape, Failure> {
+        let name = |text: &str| {
+            Name::new(text).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
+        };
+        Ok(Shape {
+            nodes: 3,
+            name: name("bench")?,
+            repository: name("demo")?,
+            person_keys: Vec::new(),
+            for_benchmarks: true,
+        })
+    }
+}
+
+/// Runs `redlatch init`.
+pub fn run(arguments: &InitArguments, format: Format) -> Done {
+    let Some(folder) = &arguments.dev else {
+        let refusal = Refusal::NotSupported;
+        let text = format!(
+            "refused: {}: each key of a production organism must be created where it is used",
+            refusal.code()
+        );
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint(
+                "begin with redlatch enrol on each host; to try redlatch on this machine, run redlatch init --dev DIR",
+            ));
+    };
+    let made = make(folder, &arguments.shape)?;
+    let answer = CreatedOrganism {
+        folder: folder.display().to_string(),
+        organism: made.organism_id().to_string(),
+        origin: origin(&made).to_string(),
+        development: true,
+    };
+    output::print(format, &answer, |answer| {
+        output::lines(&[
+            (
+                "organism",
+                format!("{} {}", made.organism_name, answer.organism),
+            ),
+            ("origin", answer.origin.clone()),
+            ("folder", answer.folder.clone()),
+            (
+                "policy",
+                folder.join("trust-policy.txt").display().to_string(),
+            ),
+            ("next", format!("redlatch dev {}", folder.display())),
+        ])
+    })?;
+    warn();
+    Ok(0)
+}
+
+/// Warns that this is a development organism.
+pub(crate) fn warn() {
+    output::note(
+        "WARNING: this is a DEVELOPMENT organism. All its keys are on this disk, including those of the\n         \
+             witnesses. Do not protect anything real with it.",
+    );
+}
+
+/// Whether the folder is empty or does not exist.
+///
+/// # Errors
+/// [`Failure`] if the folder cannot be read.
+pub(crate) fn is_empty(folder: &Path) -> Result<bool, Failure> {
+    match std::fs::read_dir(folder) {
+        Ok(mut entries) => Ok(entries.next().is_none()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
+        Err(error) => {
+            let text = format!("cannot read {}: {error}", folder.display());
+            Err(Failure::new(ExitCode::Usage, text).hint("choose a folder that you can read"))
+        }
+    }
+}
+
+/// Creates a development organism.
+///
+/// # Errors
+/// [`Failure`]. Existing files are never changed.
+pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
+    if !is_empty(folder)? {
+        let text = format!("{} is not empty", folder.display());
+        return Err(Failure::new(ExitCode::Usage, text)
+            .hint("choose an empty folder; an existing organism is never written over"));
+    }
+    if shape.nodes.is_multiple_of(2) {
+        return Err(
+            Failure::new(ExitCode::Usage, "an organism needs 3 or 5 nodes")
+                .hint("four nodes tolerate no more failures than three"),
+        );
+    }
+    let passkeys = keys::read_passkeys(&shape.person_keys)?;
+    file::create_private_folder(folder)?;
+    let folder = folder.canonicalize().map_err(|error| {
+        Failure::new(
+            ExitCode::Error,
+            format!("cannot find {}: {error}", folder.display()),
+        )
+    })?;
+    let keys = Keys::create(&folder, shape.nodes, passkeys)?;
+    let parties = parties(&keys, shape);
+    let made = match shape.for_benchmarks {
+        true => genesis_for_benchmarks(parties),
+        false => genesis(parties),
+    };
+    let sealed = Envelope::seal(made.scope(), &keys.root, &made);
+    check_genesis(&folder, &sealed)?;
+    write_public(&folder.join("genesis.cbor"), &sealed.to_canonical())?;
+    let policy = policy(&made)?;
+    write_public(
+        &folder.join("trust-policy.txt"),
+        policy.to_string().as_bytes(),
+    )?;
+    write_public(&folder.join("DEVELOPMENT"), NOTICE.as_bytes())?;
+    let authority = Authority::create(&folder.join("authority"))?;
+    let organism = made.organism_id();
+    let mut pins = Vec::new();
+    for (role, name, subfolder) in identities(&made) {
+        let spki = authority.issue(organism, role, &name, &folder.join(subfolder))?;
+        if role.is_fixed() {
+            pins.push((format!("{role}/{name}"), vec![spki.to_string()]));
+        }
+    }
+    configs::write(&folder, &made, pins.into_iter().collect())?;
+    for name in ["logs", "run"] {
+        file::create_private_folder(&folder.join(name))?;
+    }
+    Ok(made)
+}
+
+/// Refuses a genesis that the nodes would refuse, for example because of a person's key.
+fn check_genesis(folder: &Path, sealed: &Envelope) -> Result<(), Failure> {
+    try_genesis(sealed).map_err(|failure| {
+        failure.hint(format!(
+            "delete {}, and check each --person-key: it must be new and made for localhost",
+            folder.display()
+        ))
+    })
+}
+
+/// Applies a signed genesis to an empty state, as the nodes will.
+///
+/// # Errors
+/// [`Failure`] with the reason for which the nodes would refuse it.
+pub(crate) fn try_genesis(sealed: &Envelope) -> Result<(), Failure> {
+    let command = RawCommand::Bootstrap(sealed.clone()).to_canonical();
+    let applied = State::new().apply(EntryId::default(), &[command]);
+    let reply = &applied.outcomes[0].reply;
+    let accepted = reply.as_ref().map(|_| ());
+    accepted.map_err(|refusal| {
+        let text = format!("the nodes would refuse this organism: {refusal}");
+        Failure::new(ExitCode::Usage, text)
+    })
+}
+
+const NOTICE: &str = "This folder contains a redlatch development organism. The keys of all parties are on this disk.\n\
+    Its signatures prove nothing to anybody else.\n";
+
+fn parties(keys: &Keys, shape: &Shape) -> Parties {
+    Parties {
+        organism_name: shape.name.clone(),
+        created_at: world::now_unix_ms(),
+        nonce: redlatch_client::client::random(),
+        root: keys.root.public_key(),
+        nodes: keys.nodes.clone(),
+        verifiers: keys.verifiers.clone(),
+        sentinel: keys.sentinel.clone(),
+        actuator: keys.actuator.clone(),
+        subjects: keys.subjects.clone(),
+        repository: shape.repository.clone(),
+        human_keys: keys.human_keys.clone(),
+    }
+}
+
+/// Role, name and folder of every process that gets a certificate.
+fn identities(genesis: &GenesisV1) -> Vec<(Role, String, PathBuf)> {
+    let roster = &genesis.roster;
+    let mut all = Vec::new();
+    for node in &roster.nodes {
+        let name = node.name.to_string();
+        all.push((Role::Node, name.clone(), Path::new("nodes").join(name)));
+    }
+    for verifier in &roster.verifiers {
+        let name = verifier.verifier_id.to_string();
+        all.push((
+            Role::Verifier,
+            name.clone(),
+            Path::new("verifiers").join(name),
+        ));
+    }
+    all.push((
+        Role::Sentinel,
+        roster.sentinel.name.to_string(),
+        "sentinel".into(),
+    ));
+    all.push((
+        Role::Actuator,
+        roster.actuator.name.to_string(),
+        "actuator".into(),
+    ));
+    for subject in &genesis.subjects {
+        let name = subject.subject_id.to_string();
+        let folder = Path::new("clients").join(&name);
+        all.push((keys::role(subject.actor_kind), name, folder));
+    }
+    all
+}
+
+/// The origin of a new journal, which was never restored.
+pub(crate) fn origin(genesis: &GenesisV1) -> Origin {
+    Origin {
+        stage: match genesis.kind {
+            OrganismKind::Production => Stage::Production,
+            OrganismKind::Development => Stage::Development,
+        },
+        organism: genesis.organism_id(),
+        history: 0,
+    }
+}
+
+/// The trust policy: a majority of the nodes, and three of the four verifiers as witnesses, must sign.
+///
+/// # Errors
+/// [`Failure`] if a name cannot be written in a policy.
+pub(crate) fn policy(genesis: &GenesisV1) -> Result<Policy, Failure> {
+    Policy::of(&origin(genesis), &genesis.roster).map_err(|error| {
+        Failure::new(
+            ExitCode::Error,
+            format!("cannot create the trust policy: {error}"),
+        )
+    })
+}
+
+/// Writes a new public file.
+fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    Ok(file::create_file(path, bytes, Access::Public)?)
+}
+
+/// Creates a development organism for tests of other modules.
+#[cfg(test)]
+pub(crate) fn make_for_tests(folder: &Path) -> GenesisV1 {
+    make(folder, &Shape::default()).expect("made")
+}
+
+impl Default for Shape {
+    fn default() -> Shape {
+        let name = Name::new("demo").expect("a valid name");
+        Shape {
+            nodes: 3,
+            name: name.clone(),
+            repository: name,
+            person_keys: Vec::new(),
+            for_benchmarks: false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_journal::development::authenticator::SoftAuthenticator;
+    use redlatch_journal::registry::classify;
+    use redlatch_journal::{Command, admit};
+    use redlatch_types::Bytes;
+    use redlatch_types::event::Accepted;
+    use redlatch_types::records::{
+        ActionPayload, ActorKind, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress,
+        LandPayload, Mode, Text,
+    };
+
+    use super::*;
+
+    fn shape(nodes: u8) -> Shape {
+        Shape {
+            nodes,
+            name: Name::new("test").expect("a name"),
+            repository: Name::new("demo").expect("a name"),
+            person_keys: Vec::new(),
+            for_benchmarks: false,
+        }
+    }
+
+    /// A folder that is deleted at the end of the test.
+    struct TemporaryFolder(PathBuf);
+
+    impl TemporaryFolder {
+        fn new(name: &str) -> TemporaryFolder {
+            let unique = format!("redlatch-init-{name}-{}", std::process::id());
+            TemporaryFolder(std::env::temp_dir().join(unique))
+        }
+    }
+
+    impl Drop for TemporaryFolder {
+        fn drop(&mut self) {
+            let _ = std::fs::remove_dir_all(&self.0);
+        }
+    }
+
+    #[test]
+    fn creates_a_valid_genesis_and_complete_nodes() {
+        let folder = TemporaryFolder::new("made");
+        make(&folder.0, &shape(3)).expect("made");
+        let bytes = file::read_file(&folder.0.join("genesis.cbor")).expect("genesis");
+        let envelope = Envelope::from_canonical(&bytes).expect("an envelope");
+        let command = RawCommand::Bootstrap(envelope).to_canonical();
+        assert!(matches!(admit(&command), Ok(Command::Bootstrap(_))));
+        let applied = State::new().apply(EntryId::default(), &[command]);
+        assert_eq!(applied.outcomes[0].reply, Ok(Accepted::Bootstrapped));
+        for name in ["n1", "n2", "n3"] {
+            let file = folder.0.join("nodes").join(name).join("node.toml");
+            let sources = redlatch_link::config::Sources::none().file(file);
+            let config: redlatch_model::config::NodeConfig =
+                redlatch_link::config::load(&sources).expect("valid");
+            let files = redlatch_node::NodeFiles::read(&config).expect("complete");
+            assert_eq!(files.credentials.identity().name, name);
+        }
+    }
+
+    /// Writes the record of a passkey for `person` into `folder`.
+    fn passkey(folder: &Path, person: &str, relying_party: &str) -> PathBuf {
+        let authenticator = SoftAuthenticator::ed_dsa([1; 32], vec![1], 0);
+        let person = person.parse().expect("a name");
+        let key = HumanKeyV1 {
+            attestation_class: AttestationClass::Hardware,
+            relying_party_optional: Some(Text::lossy(relying_party)),
+            ..authenticator.enrolled(person, 0).expect("a valid key")
+        };
+        let file = folder.join("passkey.key");
+        std::fs::write(&file, key.to_canonical()).expect("written");
+        file
+    }
+
+    #[test]
+    fn given_passkeys_replace_the_default_persons() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = passkey(folder.path(), "anna", "localhost");
+        let organism = folder.path().join("organism");
+        let with_passkey = Shape {
+            person_keys: vec![file],
+            ..shape(3)
+        };
+        let made = make(&organism, &with_passkey).expect("made");
+        let persons = made.subjects.iter();
+        let persons = persons.filter(|it| it.actor_kind == ActorKind::Human);
+        let names: Vec<&str> = persons.map(|it| it.subject_id.as_str()).collect();
+        assert_eq!(names, ["anna"]);
+        let clients = organism.join("clients");
+        assert!(clients.join("anna/client.toml").exists());
+        assert!(!clients.join("approver").exists());
+    }
+
+    #[test]
+    fn refuses_passkeys_that_the_organism_could_not_use() {
+        for (person, relying_party) in [
+            ("operator", "localhost"),
+            ("anna/../../../b", "localhost"),
+            ("anna", "ops.example"),
+        ] {
+            let folder = tempfile::tempdir().expect("a folder");
+            let file = passkey(folder.path(), person, relying_party);
+            let with_passkey = Shape {
+                person_keys: vec![file],
+                ..shape(3)
+            };
+            let failure = make(&folder.path().join("organism"), &with_passkey);
+            let failure = failure.expect_err("refused");
+            assert_eq!(failure.code, ExitCode::Usage, "{person} {relying_party}");
+        }
+    }
+
+    #[test]
+    fn a_policy_decides_only_the_landings_of_benchmarks() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let shape = Shape::for_benchmarks().expect("valid names");
+        let made = make(&folder.path().join("organism"), &shape).expect("made");
+        let decided_by = |reference: &str| {
+            let landing = ActionPayload::Land(LandPayload {
+                resource: GitRef {
+                    repository: shape.repository.clone(),
+                    reference: Text::lossy(reference),
+                },
+                old: Bytes::default(),
+                new: Bytes(vec![1; 20]),
+            });
+            let clauses = &made.constitution.policy_clauses;
+            let mode = Mode::PolicyAutonomous;
+            let level = made.feature_level;
+            let classified = classify(Ingress::Cli, &landing, mode, level, clauses);
+            classified.expect("a known action").variant
+        };
+        assert_eq!(decided_by("refs/bench/1"), AuthorityVariant::Policy);
+        assert_eq!(decided_by("refs/heads/main"), AuthorityVariant::AgentQuorum);
+    }
+
+    #[test]
+    fn does_not_change_a_folder_that_is_not_empty() {
+        let folder = TemporaryFolder::new("taken");
+        std::fs::create_dir(&folder.0).expect("made");
+        std::fs::write(folder.0.join("mine"), b"x").expect("written");
+        let failure = make(&folder.0, &shape(3)).expect_err("taken");
+        assert_eq!(failure.code, ExitCode::Usage);
+        let left = std::fs::read_dir(&folder.0).expect("readable").count();
+        assert_eq!(left, 1);
+    }
+
+    #[test]
+    fn refuses_production_organisms_and_even_numbers_of_nodes() {
+        let arguments = InitArguments {
+            dev: None,
+            shape: shape(3),
+        };
+        let failure = run(&arguments, Format::Json).expect_err("refused");
+        assert_eq!(failure.code, ExitCode::Refused);
+        assert!(failure.text.contains("not_supported"), "{failure}");
+        let failure = make(&TemporaryFolder::new("even").0, &shape(4)).expect_err("even");
+        assert_eq!(failure.code, ExitCode::Usage);
+    }
+}

@@ -1,0 +1,158 @@
+//! The configuration files of the sentinel and the actuator: `sentinel.toml` and `actuator.toml`.
+//!
+//! This tool does not depend on the crates of the two processes, so it has its own types for their files. Their command
+//! `config check` validates the files. Missing keys get the default of the process.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use redlatch_client::config::is_unset;
+use redlatch_link::transport::Tls;
+use redlatch_types::records::{GenesisV1, ORGANISM_REALM};
+use serde::Serialize;
+
+use crate::found::configs::{Addresses, ProcessFiles};
+use crate::found::plan::SentinelRules;
+
+/// The sentinel's configuration file.
+#[derive(Serialize)]
+pub(crate) struct SentinelToml {
+    data: PathBuf,
+    genesis: PathBuf,
+    policy: PathBuf,
+    #[serde(skip_serializing_if = "is_unset")]
+    builds: PathBuf,
+    actuator: String,
+    nodes: BTreeMap<String, String>,
+    keys: SentinelKeys,
+    listen: SentinelListen,
+    rules: SentinelRules,
+    tls: Tls,
+}
+
+#[derive(Serialize)]
+struct SentinelKeys {
+    sentinel: PathBuf,
+}
+
+#[derive(Serialize)]
+struct SentinelListen {
+    service: SocketAddr,
+    diagnostics: SocketAddr,
+}
+
+/// The actuator's configuration file.
+#[derive(Serialize)]
+pub(crate) struct ActuatorToml {
+    data: PathBuf,
+    genesis: PathBuf,
+    policy: PathBuf,
+    #[serde(skip_serializing_if = "is_unset")]
+    builds: PathBuf,
+    nodes: BTreeMap<String, String>,
+    keys: ActuatorKeys,
+    listen: ActuatorListen,
+    tls: Tls,
+}
+
+#[derive(Serialize)]
+struct ActuatorKeys {
+    actuator: PathBuf,
+}
+
+#[derive(Serialize)]
+struct ActuatorListen {
+    red: SocketAddr,
+    hold: SocketAddr,
+    diagnostics: SocketAddr,
+}
+
+/// The parts of the organism itself that people may change.
+const OWN_PARTS: [&str; 8] = [
+    "constitution",
+    "effects",
+    "grants",
+    "grounds",
+    "keys",
+    "mode",
+    "roster/",
+    "subjects",
+];
+
+/// The resources of the organism itself that resets and changes need, as rules of the sentinel.
+pub(crate) fn own_resources() -> [String; 8] {
+    OWN_PARTS.map(|part| format!("{ORGANISM_REALM}:{part}"))
+}
+
+/// The sentinel's rule that allows every branch of a repository.
+pub(crate) fn branches(repository: &str) -> String {
+    format!("{repository}:refs/heads/")
+}
+
+/// The rules of a development organism's sentinel. They allow actions on branches of its repositories, and changes to
+/// the organism.
+pub(super) fn development_rules(genesis: &GenesisV1) -> SentinelRules {
+    let scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
+    let mut allowed: Vec<String> = scopes
+        .filter(|it| it.as_str() != ORGANISM_REALM)
+        .map(|it| branches(it.as_str()))
+        .collect();
+    allowed.extend(own_resources());
+    allowed.sort();
+    allowed.dedup();
+    SentinelRules {
+        allowed,
+        forbidden: Vec::new(),
+    }
+}
+
+/// Configures the sentinel. It listens on `listen`: for the other parties, and for diagnostics.
+pub(crate) fn sentinel(
+    files: ProcessFiles,
+    addresses: &Addresses,
+    rules: SentinelRules,
+    listen: [SocketAddr; 2],
+) -> SentinelToml {
+    SentinelToml {
+        data: files.data,
+        genesis: files.genesis,
+        policy: files.policy,
+        builds: files.builds,
+        actuator: addresses.red_line.clone(),
+        nodes: addresses.nodes.clone(),
+        keys: SentinelKeys {
+            sentinel: files.keys.join("signing.key"),
+        },
+        listen: SentinelListen {
+            service: listen[0],
+            diagnostics: listen[1],
+        },
+        rules,
+        tls: files.tls,
+    }
+}
+
+/// Configures the actuator. It listens on `listen`: RED line, hold line and diagnostics.
+pub(crate) fn actuator(
+    files: ProcessFiles,
+    addresses: &Addresses,
+    listen: [SocketAddr; 3],
+) -> ActuatorToml {
+    ActuatorToml {
+        data: files.data,
+        genesis: files.genesis,
+        policy: files.policy,
+        builds: files.builds,
+        nodes: addresses.nodes.clone(),
+        keys: ActuatorKeys {
+            actuator: files.keys.join("signing.key"),
+        },
+        listen: ActuatorListen {
+            red: listen[0],
+            hold: listen[1],
+            diagnostics: listen[2],
+        },
+        tls: files.tls,
+    }
+}

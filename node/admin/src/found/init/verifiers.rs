@@ -1,0 +1,118 @@
+//! The configuration file of a verifier: `verifier.toml`.
+//!
+//! This tool does not depend on the verifier's crate, so it has its own types for the file. `redlatch-verifier config
+//! check` validates the file. Missing keys get the verifier's default.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use redlatch_client::config::is_unset;
+use redlatch_link::transport::Tls;
+use redlatch_types::records::{ActorKind, GenesisV1};
+use serde::Serialize;
+
+use crate::found::configs::{Addresses, ProcessFiles};
+
+/// A verifier's configuration file.
+#[derive(Serialize)]
+pub(crate) struct VerifierToml {
+    data: PathBuf,
+    genesis: PathBuf,
+    policy: PathBuf,
+    nodes: BTreeMap<String, String>,
+    peers: BTreeMap<String, String>,
+    sentinel: String,
+    keys: Keys,
+    listen: Listen,
+    evaluate: Evaluate,
+    tls: Tls,
+}
+
+#[derive(Serialize)]
+struct Keys {
+    vote: PathBuf,
+    witness: PathBuf,
+    share_passphrase: PathBuf,
+}
+
+#[derive(Serialize)]
+struct Listen {
+    ballots: SocketAddr,
+    diagnostics: SocketAddr,
+}
+
+#[derive(Serialize)]
+struct Evaluate {
+    /// `None` for the verifier's default. An empty list rejects everything.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    evaluators: Option<Vec<String>>,
+    git: Git,
+    evidence: Evidence,
+}
+
+#[derive(Serialize)]
+struct Git {
+    repository: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    source: PathBuf,
+    symlinks: &'static str,
+}
+
+#[derive(Serialize)]
+struct Evidence {
+    runner_keys: Vec<String>,
+}
+
+/// The repository whose candidates a verifier judges.
+pub(crate) struct Candidates {
+    /// Its name, as in grants.
+    pub repository: String,
+    /// Path or URL from which candidates are fetched. Empty if it is not known yet.
+    pub(crate) source: PathBuf,
+}
+
+/// Configures the verifier `name`. It accepts gate receipts from enrolled runners. Without a source or a runner it could
+/// not judge anything, so it rejects every intent.
+pub(crate) fn config(
+    name: &str,
+    files: ProcessFiles,
+    addresses: &Addresses,
+    genesis: &GenesisV1,
+    candidates: Candidates,
+    listen: [SocketAddr; 2],
+) -> VerifierToml {
+    let subjects = genesis.subjects.iter();
+    let runners = subjects.filter(|subject| subject.actor_kind == ActorKind::Runner);
+    let runner_keys: Vec<String> = runners.map(|it| it.public_key.to_string()).collect();
+    let can_judge = !is_unset(&candidates.source) && !runner_keys.is_empty();
+    let mut peers = addresses.verifiers.clone();
+    peers.remove(name);
+    VerifierToml {
+        data: files.data,
+        genesis: files.genesis,
+        policy: files.policy,
+        nodes: addresses.nodes.clone(),
+        peers,
+        sentinel: addresses.sentinel.clone(),
+        keys: Keys {
+            vote: files.keys.join("vote.key"),
+            witness: files.keys.join("witness.key"),
+            share_passphrase: files.keys.join("share.passphrase"),
+        },
+        listen: Listen {
+            ballots: listen[0],
+            diagnostics: listen[1],
+        },
+        evaluate: Evaluate {
+            evaluators: (!can_judge).then(Vec::new),
+            git: Git {
+                repository: candidates.repository,
+                source: candidates.source,
+                symlinks: "inside",
+            },
+            evidence: Evidence { runner_keys },
+        },
+        tls: files.tls,
+    }
+}

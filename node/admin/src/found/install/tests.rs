@@ -1,0 +1,353 @@
+//! Tests what `redlatch install` writes, refuses and repeats.
+
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+
+use rcgen::PublicKeyData;
+use redlatch_client::config::ClientConfig;
+use redlatch_gate::config::GateConfig;
+use redlatch_link::config::{self, Sources};
+use redlatch_link::keys::store_key;
+use redlatch_model::config::NodeConfig;
+use redlatch_node::NodeFiles;
+use redlatch_types::{Bytes, Digest, Envelope, SigningKey};
+use serde::de::DeserializeOwned;
+use tempfile::TempDir;
+
+use super::super::{genesis, samples};
+use super::*;
+use crate::found::init::certificates::{Authority, AuthorityFiles};
+
+/// An enrolled host, and the bundle of its organism.
+struct Host {
+    folder: TempDir,
+    party: Enrolment,
+    bundle: Bundle,
+}
+
+impl Host {
+    fn new(role: PartyRole) -> Host {
+        Host::founded_at(role, world::now_unix_ms())
+    }
+
+    /// The first host with this role, in an organism that was created at this time.
+    fn founded_at(role: PartyRole, created_at: u64) -> Host {
+        let mut plan = samples::plan();
+        let mut parties = plan.parties.iter_mut().zip(1..);
+        let (party, number) = parties
+            .find(|(party, _)| party.role == role)
+            .expect("a party with this role");
+        let tls = KeyPair::generate().expect("a key");
+        party.tls_key = BASE64_STANDARD.encode(tls.subject_public_key_info());
+        if role.has_seat() {
+            party.address = "192.0.2.1".to_owned();
+        }
+        let party = party.clone();
+        let folder = tempfile::tempdir().expect("a folder");
+        for name in ["keys", "tls"] {
+            file::create_private_folder(&folder.path().join(name)).expect("created");
+        }
+        for (name, purpose) in role.key_names().iter().zip(0..) {
+            let path = folder.path().join(format!("keys/{name}.key"));
+            store_key(&path, &samples::signing_key(number, purpose)).expect("stored");
+        }
+        let host = Host {
+            bundle: bundle(&plan, created_at),
+            party,
+            folder,
+        };
+        host.write_private("tls/tls.key", &tls.serialize_pem());
+        host.write_private("keys/share.passphrase", "correct horse battery staple");
+        host.enrol(&host.party);
+        host
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    fn write_private(&self, name: &str, text: &str) {
+        let written = file::replace_file(&self.path(name), text.as_bytes(), Access::Private);
+        written.expect("written");
+    }
+
+    /// Writes the public file of this host.
+    fn enrol(&self, party: &Enrolment) {
+        let text = enrolment::print(party).expect("an enrolment");
+        self.write_private("host.enrol", &text);
+    }
+
+    fn arguments(&self) -> Install {
+        Install {
+            bundle: PathBuf::new(),
+            folder: self.folder.path().to_owned(),
+            data: Some(self.path("data")),
+            fingerprint: Some(self.bundle.fingerprint()),
+            listen: None,
+            repository: None,
+        }
+    }
+
+    fn install_with(&self, arguments: &Install) -> Result<InstalledFiles, Failure> {
+        let installation = Installation::new(arguments, &self.bundle)?;
+        installation.confirm()?;
+        installation.write()
+    }
+
+    fn install(&self) -> InstalledFiles {
+        let installed = self.install_with(&self.arguments());
+        installed.expect("the bundle must be installed")
+    }
+
+    fn text(&self, name: &str) -> String {
+        std::fs::read_to_string(self.path(name)).expect("a text file")
+    }
+
+    fn config<T: DeserializeOwned>(&self, name: &str) -> T {
+        config::load(&Sources::none().file(self.path(name))).expect("a valid configuration")
+    }
+
+    /// Checks that the command is refused for this reason, and writes nothing.
+    fn assert_refused(&self, arguments: &Install, reason: &str) {
+        let names = || {
+            let entries = std::fs::read_dir(self.folder.path()).expect("a folder");
+            let mut names: Vec<_> = entries.map(|it| it.expect("a file").file_name()).collect();
+            names.sort();
+            names
+        };
+        let before = names();
+        let refused = self.install_with(arguments).expect_err("refused");
+        assert!(refused.text.contains(reason), "{refused}");
+        assert_eq!(names(), before, "{refused}");
+    }
+}
+
+/// Signs the bundle of an organism that was created at this time.
+fn bundle(plan: &Plan, created_at: u64) -> Bundle {
+    let root = SigningKey::from_seed([9; 32]);
+    let genesis = genesis::of(plan, root.public_key(), created_at, Digest::ZERO);
+    let genesis = genesis.expect("a genesis");
+    let files = AuthorityFiles::draw("test authority").expect("an authority");
+    let authority = Authority::of_pem(&files.certificate, &files.key).expect("an authority");
+    let issued = certificates::issue(&authority, &genesis, plan).expect("certificates");
+    let sealed = Envelope::seal(genesis.scope(), &root, &genesis);
+    let authority = files.certificate.into_bytes();
+    Bundle::seal(&root, sealed, plan, authority, issued).expect("a bundle")
+}
+
+#[test]
+fn a_node_can_start_with_the_installed_files() {
+    let host = Host::new(PartyRole::Node);
+    let installed = host.install();
+    assert_eq!(installed.written.last().map(String::as_str), Some("bundle"));
+    let config: NodeConfig = host.config("node.toml");
+    assert_eq!(config.listen.peers.to_string(), "192.0.2.1:7400");
+    assert!(config.listen.diagnostics.ip().is_loopback());
+    assert_eq!(config.peers.len(), 2);
+    assert_eq!(config.peers["n2"], "n2.example:7400");
+    assert_eq!(config.verifiers["v1"], "v1.example:7500");
+    assert_eq!(config.tls.pins.len(), 9);
+    let files = NodeFiles::read(&config).expect("complete");
+    assert_eq!(files.credentials.identity().short(), "node/n1");
+}
+
+#[test]
+fn subjects_can_use_their_configurations() {
+    let host = Host::new(PartyRole::Operator);
+    host.install();
+    let client: ClientConfig = host.config("client.toml");
+    assert_eq!(client.nodes["n1"], "n1.example:7401");
+    assert_eq!(client.actuator, "actuator.example:7701");
+    assert!(client.signing_key.is_file() && client.tls.certificate.is_file());
+    let host = Host::new(PartyRole::Gate);
+    host.install();
+    let gate: GateConfig = host.config("gate.toml");
+    assert_eq!(gate.repository, "shop");
+    assert!(host.path("client.toml").is_file());
+}
+
+/// The journal begins only with the words of all persons. So no person waits for the beginning.
+#[test]
+fn tells_persons_to_agree_and_operators_to_start() {
+    for (role, command) in [
+        (PartyRole::Person, "found agree"),
+        (PartyRole::Operator, "found start"),
+    ] {
+        let host = Host::new(role);
+        let arguments = host.arguments();
+        let installation = Installation::new(&arguments, &host.bundle).expect("its bundle");
+        let next = installation.next_step();
+        assert!(next.contains(command), "{next}");
+    }
+}
+
+#[test]
+fn the_sentinel_gets_the_rules_of_the_plan() {
+    let host = Host::new(PartyRole::Sentinel);
+    host.install();
+    let sentinel: toml::Table = host.text("sentinel.toml").parse().expect("TOML");
+    let allowed = sentinel["rules"]["allowed"].as_array().expect("a list");
+    assert_eq!(allowed.len(), host.bundle.plan.sentinel.allowed.len());
+    assert_eq!(sentinel["actuator"].as_str(), Some("actuator.example:7700"));
+}
+
+#[test]
+fn a_verifier_rejects_everything_until_its_source_is_known() {
+    let host = Host::new(PartyRole::Verifier);
+    host.install();
+    let text = host.text("verifier.toml");
+    assert!(text.contains("next line.\nevaluators = []\n"), "{text}");
+    assert!(text.contains("\n# source = "), "{text}");
+    let chosen = |text: &str| Install {
+        repository: Some(repository(text).expect("a repository")),
+        ..host.arguments()
+    };
+    let unknown = chosen("other=/srv/other.git");
+    host.assert_refused(&unknown, "no repository named other");
+    let installed = host.install_with(&chosen("shop=https://git.example/shop.git"));
+    assert_eq!(installed.expect("installed").written, ["verifier.toml"]);
+    let text = host.text("verifier.toml");
+    assert!(
+        text.contains("\nsource = \"https://git.example/shop.git\"\n"),
+        "{text}"
+    );
+    assert!(!text.contains("evaluators"), "{text}");
+}
+
+#[test]
+fn a_repeat_changes_nothing() {
+    let host = Host::new(PartyRole::Node);
+    host.install();
+    // The process has started, and its certificate was renewed.
+    file::create_private_folder(&host.path("data/store")).expect("created");
+    host.write_private("tls/tls.pem", "renewed");
+    assert_eq!(host.install(), InstalledFiles::default());
+    assert_eq!(host.text("tls/tls.pem"), "renewed");
+}
+
+#[test]
+fn a_repeat_accepts_a_replaced_signing_key() {
+    let host = Host::new(PartyRole::Sentinel);
+    host.install();
+    std::fs::remove_file(host.path("keys/signing.key")).expect("removed");
+    let new = SigningKey::from_seed([99; 32]);
+    store_key(&host.path("keys/signing.key"), &new).expect("stored");
+    std::fs::remove_file(host.path("sentinel.toml")).expect("removed");
+    assert_eq!(host.install().written, ["sentinel.toml"]);
+    std::fs::remove_file(host.path("bundle")).expect("removed");
+    host.assert_refused(&host.arguments(), "signing.key is not the key");
+}
+
+#[test]
+fn a_repeat_finishes_what_was_cut_off() {
+    let host = Host::new(PartyRole::Node);
+    host.install();
+    for name in ["bundle", "node.toml"] {
+        std::fs::remove_file(host.path(name)).expect("removed");
+    }
+    file::create_private_folder(&host.path(STAGING).join("tls")).expect("created");
+    assert_eq!(host.install().written, ["node.toml", "bundle"]);
+    assert!(!host.path(STAGING).exists());
+}
+
+#[test]
+fn keeps_a_configuration_that_a_person_has_changed() {
+    let host = Host::new(PartyRole::Node);
+    host.install();
+    let written = host.text("node.toml");
+    let edited = written.replace("192.0.2.1", "192.0.2.9");
+    host.write_private("node.toml", &edited);
+    let installed = host.install();
+    assert_eq!(installed.kept, ["node.toml"]);
+    assert_eq!(host.text("node.toml"), edited);
+    assert_eq!(host.text("node.toml.new"), written);
+}
+
+#[test]
+fn compares_the_fingerprint_without_blanks_and_capitals() {
+    let host = Host::new(PartyRole::Operator);
+    let fingerprint = host.bundle.fingerprint();
+    let given = |text: String| Install {
+        fingerprint: Some(text),
+        ..host.arguments()
+    };
+    let wrong = given(format!("{fingerprint} 0"));
+    host.assert_refused(&wrong, "the fingerprint is not the one");
+    let typed = fingerprint.replace(' ', "").to_uppercase();
+    host.install_with(&given(typed)).expect("the same");
+}
+
+#[test]
+fn refuses_a_bundle_for_another_host() {
+    let host = Host::new(PartyRole::Node);
+    let moved = Enrolment {
+        address: "192.0.2.2".to_owned(),
+        ..host.party.clone()
+    };
+    host.enrol(&moved);
+    host.assert_refused(&host.arguments(), "differs from what the root has signed");
+    let renamed = Enrolment {
+        name: "n9".to_owned(),
+        ..host.party.clone()
+    };
+    host.enrol(&renamed);
+    host.assert_refused(&host.arguments(), "it does not name node/n9");
+    std::fs::remove_file(host.path("host.enrol")).expect("removed");
+    host.assert_refused(&host.arguments(), "has no enrolment of this host");
+}
+
+#[test]
+fn refuses_keys_that_are_open_or_not_enrolled() {
+    for name in ["keys/vote.key", "keys/share.passphrase", "tls/tls.key"] {
+        let host = Host::new(PartyRole::Verifier);
+        let open = Permissions::from_mode(0o644);
+        std::fs::set_permissions(host.path(name), open).expect("changed");
+        host.assert_refused(&host.arguments(), "can be read by others");
+    }
+    let host = Host::new(PartyRole::Verifier);
+    let other = host.text("keys/witness.key");
+    host.write_private("keys/vote.key", &other);
+    host.assert_refused(&host.arguments(), "vote.key is not the key");
+    let host = Host::new(PartyRole::Node);
+    let other = KeyPair::generate().expect("a key");
+    host.write_private("tls/tls.key", &other.serialize_pem());
+    host.assert_refused(&host.arguments(), "tls.key is not the key");
+}
+
+#[test]
+fn refuses_a_certificate_that_peers_would_reject() {
+    let now = world::now_unix_ms();
+    let old = Host::founded_at(PartyRole::Node, now - 400 * certificates::DAY_MS);
+    old.assert_refused(&old.arguments(), "expired at");
+    let early = Host::founded_at(PartyRole::Node, now + 3 * certificates::DAY_MS);
+    early.assert_refused(&early.arguments(), "is not valid before");
+    let mut host = Host::new(PartyRole::Node);
+    let other = AuthorityFiles::draw("other authority").expect("an authority");
+    host.bundle.record.authority = Bytes(other.certificate.into_bytes());
+    host.assert_refused(&host.arguments(), "another authority");
+}
+
+#[test]
+fn refuses_another_bundle_over_existing_data() {
+    let mut host = Host::new(PartyRole::Node);
+    host.install();
+    host.bundle = bundle(&host.bundle.plan, world::now_unix_ms() + 1);
+    let installed = host.install_with(&host.arguments());
+    assert!(installed.is_ok(), "the process has never started");
+    file::create_private_folder(&host.path("data/store")).expect("created");
+    host.bundle = bundle(&host.bundle.plan, world::now_unix_ms() + 2);
+    host.assert_refused(&host.arguments(), "has the data of another installation");
+}
+
+#[test]
+fn listens_where_the_operator_says() {
+    let host = Host::new(PartyRole::Actuator);
+    let everywhere = Install {
+        listen: Some(Ipv4Addr::UNSPECIFIED.into()),
+        ..host.arguments()
+    };
+    host.install_with(&everywhere).expect("installed");
+    let text = host.text("actuator.toml");
+    assert!(text.contains("red = \"0.0.0.0:7700\""), "{text}");
+    assert!(text.contains("diagnostics = \"127.0.0.1:7702\""), "{text}");
+}

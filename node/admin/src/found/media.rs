@@ -1,0 +1,234 @@
+//! The media with the private keys of the root and of the certificate authority.
+//!
+//! Each medium has the same files: `root.key`, `ca.key` and `ca.pem`. A file that one medium lacks is copied from the
+//! other one. An existing file is never changed.
+
+use std::path::{Path, PathBuf};
+
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::{keys, world};
+use redlatch_types::SigningKey;
+use zeroize::Zeroizing;
+
+use crate::found::init::certificates::AuthorityFiles;
+
+const ROOT_KEY: &str = "root.key";
+const AUTHORITY_KEY: &str = "ca.key";
+const AUTHORITY: &str = "ca.pem";
+
+/// Name of the authority in its certificate.
+const AUTHORITY_NAME: &str = "redlatch authority";
+
+/// The folders of all media.
+pub(super) struct Media(Vec<PathBuf>);
+
+impl Media {
+    /// Checks the media, and changes nothing. All copies of a file must be equal.
+    ///
+    /// # Errors
+    /// [`Failure`] if a folder does not exist, if two copies differ, or if there is only one medium and `one_copy` is
+    /// not set.
+    pub(super) fn open(folders: &[PathBuf], one_copy: bool) -> Result<Media, Failure> {
+        let mut distinct: Vec<PathBuf> = Vec::new();
+        for folder in folders {
+            let real = folder.canonicalize().ok().filter(|it| it.is_dir());
+            let real = real.ok_or_else(|| {
+                let text = format!("there is no folder {}", folder.display());
+                Failure::new(ExitCode::Usage, text)
+                    .hint("mount the medium, and name a folder that exists on it")
+            })?;
+            if !distinct.contains(&real) {
+                distinct.push(real);
+            }
+        }
+        if distinct.len() < 2 && !one_copy {
+            let text = "the second copy of the root's key is missing";
+            return Err(Failure::new(ExitCode::Usage, text).hint(
+                "name a folder on another medium with a second --root, or pass --one-copy: without this key you cannot \
+                 replace a lost sentinel or actuator",
+            ));
+        }
+        let media = Media(distinct);
+        media.read(ROOT_KEY)?;
+        let has_key = media.read(AUTHORITY_KEY)?.is_some();
+        if has_key != media.read(AUTHORITY)?.is_some() {
+            let (kept, lost) = match has_key {
+                true => (AUTHORITY_KEY, AUTHORITY),
+                false => (AUTHORITY, AUTHORITY_KEY),
+            };
+            let text = format!("the media have {kept}, but not {lost}");
+            return Err(Failure::new(ExitCode::Usage, text).hint(format!(
+                "copy {lost} back; if no organism uses this authority, delete {kept}"
+            )));
+        }
+        Ok(media)
+    }
+
+    /// The root's key. If no medium has one, it is drawn. Afterwards every medium has it.
+    ///
+    /// # Errors
+    /// [`Failure`] if a medium cannot be written, or reads back other bytes.
+    pub(crate) fn root_key(&self) -> Result<SigningKey, Failure> {
+        let first = self.first(ROOT_KEY)?;
+        if self.read(ROOT_KEY)?.is_none() {
+            keys::create_key(&first, &mut world::rng())?;
+        }
+        self.copy(ROOT_KEY)?;
+        Ok(keys::load_key(&first)?)
+    }
+
+    /// The certificate authority, as PEM. If no medium has one, it is made. Afterwards every medium has it.
+    ///
+    /// # Errors
+    /// As from [`Media::root_key`].
+    pub(super) fn authority(&self) -> Result<AuthorityFiles, Failure> {
+        if self.read(AUTHORITY_KEY)?.is_none() {
+            let made = AuthorityFiles::draw(AUTHORITY_NAME)?;
+            let (key, certificate) = (made.key.as_bytes(), made.certificate.as_bytes());
+            file::create_file(&self.first(AUTHORITY_KEY)?, key, Access::Private)?;
+            file::create_file(&self.first(AUTHORITY)?, certificate, Access::Public)?;
+        }
+        let (key, certificate) = (self.copy(AUTHORITY_KEY)?, self.copy(AUTHORITY)?);
+        Ok(AuthorityFiles {
+            certificate: String::from_utf8_lossy(&certificate).into_owned(),
+            key: Zeroizing::new(String::from_utf8_lossy(&key).into_owned()),
+        })
+    }
+
+    /// Path of a file on the first medium.
+    fn first(&self, name: &str) -> Result<PathBuf, Failure> {
+        let first = self.0.first().map(|folder| folder.join(name));
+        first.ok_or_else(|| Failure::new(ExitCode::Usage, "no medium is named: pass --root"))
+    }
+
+    /// Writes a file to every medium that lacks it, and reads all copies back.
+    fn copy(&self, name: &str) -> Result<Zeroizing<Vec<u8>>, Failure> {
+        let missing = || {
+            let text = format!("{name} cannot be read back");
+            Failure::new(ExitCode::Error, text).hint("use another medium")
+        };
+        let bytes = self.read(name)?.ok_or_else(missing)?;
+        for folder in &self.0 {
+            let path = folder.join(name);
+            if read(&path)?.is_none() {
+                file::create_file(&path, &bytes, access(name))?;
+            }
+        }
+        self.read(name)?.ok_or_else(missing)
+    }
+
+    /// The content of a file. `None` if no medium has it.
+    fn read(&self, name: &str) -> Result<Option<Zeroizing<Vec<u8>>>, Failure> {
+        let mut known: Option<(PathBuf, Zeroizing<Vec<u8>>)> = None;
+        for folder in &self.0 {
+            let path = folder.join(name);
+            let Some(bytes) = read(&path)? else { continue };
+            match &known {
+                None => known = Some((path, bytes)),
+                Some((_, other)) if *other == bytes => {}
+                Some((other, _)) => {
+                    let text = format!("{} and {} differ", other.display(), path.display());
+                    return Err(Failure::new(ExitCode::Usage, text).hint(
+                        "use the media of one organism; nothing was signed, and both files are unchanged",
+                    ));
+                }
+            }
+        }
+        Ok(known.map(|(_, bytes)| bytes))
+    }
+}
+
+fn access(name: &str) -> Access {
+    match name {
+        AUTHORITY => Access::Public,
+        _ => Access::Private,
+    }
+}
+
+/// Reads one copy. A private key that other users can read is refused.
+fn read(path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>, FileError> {
+    let is_public = path.file_name().is_some_and(|name| name == AUTHORITY);
+    let read = match is_public {
+        true => file::read_file(path).map(Zeroizing::new),
+        false => file::read_private(path),
+    };
+    match read {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(FileError::Missing { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    fn two() -> (tempfile::TempDir, [PathBuf; 2]) {
+        let folder = tempfile::tempdir().expect("a folder");
+        let media = ["a", "b"].map(|name| folder.path().join(name));
+        for medium in &media {
+            std::fs::create_dir(medium).expect("created");
+        }
+        (folder, media)
+    }
+
+    #[test]
+    fn both_media_get_the_same_private_key() {
+        let (_folder, media) = two();
+        let drawn = Media::open(&media, false).expect("media").root_key();
+        let drawn = drawn.expect("a key").public_key();
+        for medium in &media {
+            let path = medium.join(ROOT_KEY);
+            let mode = std::fs::metadata(&path).expect("a file").permissions();
+            assert_eq!(mode.mode() & 0o777, 0o600);
+            assert_eq!(keys::load_key(&path).expect("a key").public_key(), drawn);
+        }
+        std::fs::remove_file(media[0].join(ROOT_KEY)).expect("removed");
+        let again = Media::open(&media, false).expect("media").root_key();
+        assert_eq!(again.expect("copied").public_key(), drawn);
+    }
+
+    #[test]
+    fn refuses_two_media_with_different_keys() {
+        let (_folder, media) = two();
+        for medium in &media {
+            let medium = std::slice::from_ref(medium);
+            let media = Media::open(medium, true).expect("a medium");
+            media.root_key().expect("a key");
+        }
+        let refused = Media::open(&media, false).err().expect("refused");
+        assert!(refused.text.contains("differ"), "{refused}");
+    }
+
+    #[test]
+    fn a_single_medium_must_be_wanted() {
+        let (_folder, [medium, _]) = two();
+        for folders in [vec![medium.clone()], vec![medium.clone(), medium.clone()]] {
+            let refused = Media::open(&folders, false).err().expect("refused");
+            assert!(refused.text.contains("second copy"), "{refused}");
+            assert!(Media::open(&folders, true).is_ok());
+        }
+        let unmounted = [medium.join("unmounted")];
+        assert!(Media::open(&unmounted, true).is_err());
+    }
+
+    #[test]
+    fn an_authority_survives_the_loss_of_one_medium() {
+        let (_folder, media) = two();
+        let made = Media::open(&media, false).expect("media").authority();
+        let made = made.expect("an authority").certificate;
+        std::fs::remove_file(media[0].join(AUTHORITY)).expect("removed");
+        std::fs::remove_file(media[0].join(AUTHORITY_KEY)).expect("removed");
+        let again = Media::open(&media, false).expect("media").authority();
+        assert_eq!(again.expect("copied").certificate, made);
+        for medium in &media {
+            std::fs::remove_file(medium.join(AUTHORITY)).expect("removed");
+        }
+        let refused = Media::open(&media, false).err().expect("refused");
+        assert!(refused.text.contains("not ca.pem"), "{refused}");
+    }
+}

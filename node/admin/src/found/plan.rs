@@ -1,0 +1,238 @@
+//! The founding plan: `founding.toml`. People read and edit it, and the root signs an organism with exactly these terms.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::{file, text};
+use redlatch_types::Canonical;
+use redlatch_types::records::HumanKeyV1;
+use serde::{Deserialize, Serialize};
+
+use super::enrolment::{Enrolment, PartyRole, from_toml};
+
+/// The version of the file that this build writes and reads.
+pub(crate) const VERSION: u32 = 1;
+
+/// Comments for people, each above the line that begins with the text beside it.
+const COMMENTS: [(&str, &str); 11] = [
+    (
+        "version = ",
+        "The plan of a new organism. Read it, correct it, and sign it with `redlatch found sign`.\n\
+         All keys in it are public.",
+    ),
+    ("organism = ", "Name of the organism, for people."),
+    (
+        "approvals = ",
+        "How many persons must approve a change. The proposer does not count.",
+    ),
+    (
+        "repositories = ",
+        "Repositories whose branches gates protect.",
+    ),
+    (
+        "passkey_classes = ",
+        "Passkeys that may approve: \"hardware\" stays on one device, \"platform\" may be synced.",
+    ),
+    (
+        "certificate_days = ",
+        "Days for which the certificates are valid.",
+    ),
+    (
+        "[relying_parties]",
+        "Sites for which the passkeys were made, each with the exact origins of its console.",
+    ),
+    (
+        "[builds]",
+        "SHA-256 of the programs that each role may run. A role that is not listed may run any.",
+    ),
+    (
+        "[sentinel]",
+        "What the sentinel lets intents change, as REPOSITORY:PREFIX. Resets and changes of the organism\n\
+         need the lines that begin with \"organism:\".",
+    ),
+    (
+        "[[parties]]",
+        "The parties, each as in its enrolment. Compare the fingerprints by voice before you sign.",
+    ),
+    (
+        "[[passkeys]]",
+        "The persons' passkeys. Only persons with a passkey can approve.",
+    ),
+];
+
+/// The content of the file, as TOML.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Plan {
+    pub version: u32,
+    /// Name of the organism, for people.
+    pub organism: String,
+    /// How many persons must approve a change.
+    pub(crate) approvals: u64,
+    /// Repositories whose branches gates protect.
+    pub(crate) repositories: Vec<String>,
+    /// Classes of passkeys that may approve: `hardware` (device-bound), `platform` (synced).
+    pub(crate) passkey_classes: Vec<String>,
+    /// Days for which certificates are valid.
+    pub(crate) certificate_days: u32,
+    /// Sites for which persons make their passkeys, by domain, each with its exact origins.
+    pub(crate) relying_parties: BTreeMap<String, Vec<String>>,
+    /// Allowed builds of each role, as SHA-256 in hexadecimal. A role without any allows every build.
+    pub(crate) builds: BTreeMap<String, Vec<String>>,
+    pub sentinel: SentinelRules,
+    /// The parties, in the order of their roles and names.
+    pub(crate) parties: Vec<Enrolment>,
+    /// The persons' passkeys.
+    pub(crate) passkeys: Vec<Passkey>,
+}
+
+impl Plan {
+    /// The parties of one role.
+    pub(crate) fn of_role(&self, role: PartyRole) -> impl Iterator<Item = &Enrolment> {
+        self.parties.iter().filter(move |it| it.role == role)
+    }
+}
+
+/// The sentinel's rules: the section `[rules]` of its configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SentinelRules {
+    /// What an intent may change, as `realm:path-prefix`.
+    pub(crate) allowed: Vec<String>,
+    /// What no intent may change.
+    #[serde(default)]
+    pub(crate) forbidden: Vec<String>,
+}
+
+/// A passkey of a person.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Passkey {
+    pub(crate) person: String,
+    /// The device, as its owner named it.
+    pub(crate) device: String,
+    /// The canonical record of the key, base64.
+    pub record: String,
+}
+
+impl Passkey {
+    /// The passkey with this record.
+    pub(crate) fn of(key: &HumanKeyV1) -> Passkey {
+        Passkey {
+            person: key.subject_id.to_string(),
+            device: key.platform.as_str().to_owned(),
+            record: BASE64_STANDARD.encode(key.to_canonical()),
+        }
+    }
+
+    /// The record of the key. `None` if the text is not the base64 of one.
+    pub(crate) fn key(&self) -> Option<HumanKeyV1> {
+        let bytes = BASE64_STANDARD.decode(&self.record).ok()?;
+        HumanKeyV1::from_canonical(&bytes).ok()
+    }
+}
+
+/// Reads a plan. It may still have [problems](super::check::problems).
+///
+/// # Errors
+/// [`Failure`] that names the file, the line and what is wrong there.
+pub(crate) fn read(path: &Path) -> Result<Plan, Failure> {
+    parse(&file::read_file(path)?).map_err(|why| {
+        let text = format!("{} is not a valid founding plan: {why}", path.display());
+        Failure::new(ExitCode::Usage, text)
+            .hint("correct the line, or write a new plan with redlatch found plan")
+    })
+}
+
+/// Parses the bytes of a plan.
+///
+/// # Errors
+/// What is wrong, with the line.
+pub(crate) fn parse(bytes: &[u8]) -> Result<Plan, String> {
+    text::parse(bytes, "#", parse_text)
+}
+
+fn parse_text(text: &str) -> Result<Plan, String> {
+    let mut plan: Plan = from_toml(text, VERSION)?;
+    plan.parties.iter_mut().for_each(Enrolment::normalize);
+    Ok(plan)
+}
+
+/// Formats a plan as TOML, with comments for people.
+///
+/// # Errors
+/// [`Failure`] if the content cannot be written as TOML.
+pub(crate) fn print(plan: &Plan) -> Result<String, Failure> {
+    let content = toml::to_string_pretty(plan).map_err(|error| {
+        let text = format!("cannot write the founding plan: {error}");
+        Failure::new(ExitCode::Error, text)
+    })?;
+    let mut comments = COMMENTS.to_vec();
+    let mut text = String::new();
+    for line in content.lines() {
+        if let Some(at) = comments
+            .iter()
+            .position(|(start, _)| line.starts_with(*start))
+        {
+            let (start, comment) = comments.remove(at);
+            if !text.is_empty() && !start.starts_with('[') {
+                text.push('\n');
+            }
+            for comment_line in comment.lines() {
+                text.push_str(&format!("# {comment_line}\n"));
+            }
+        }
+        text.push_str(line);
+        text.push('\n');
+    }
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::found::check::tests::complete;
+
+    #[test]
+    fn reads_back_a_printed_plan() {
+        let plan = complete();
+        let text = print(&plan).expect("printed");
+        assert_eq!(parse(text.as_bytes()), Ok(plan));
+        for (start, comment) in COMMENTS {
+            let first = comment.lines().next().expect("a line");
+            assert!(text.contains(&format!("# {first}\n")), "{start}: {text}");
+        }
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        assert_eq!(parse(windows.as_bytes()), Ok(complete()));
+    }
+
+    #[test]
+    fn names_the_line_of_a_mistake() {
+        let text = print(&complete()).expect("printed");
+        let line = 1 + text
+            .lines()
+            .position(|it| it.starts_with("approvals"))
+            .expect("a line");
+        let wrong = parse(text.replace("approvals = ", "aprovals = ").as_bytes());
+        let wrong = wrong.expect_err("an unknown key");
+        assert!(
+            wrong.contains(&format!("line {line}: unknown field")),
+            "{wrong}"
+        );
+        let newer = parse(text.replace("version = 1", "version = 2").as_bytes());
+        assert!(newer.expect_err("another version").contains("version 2"));
+    }
+
+    #[test]
+    fn keeps_the_record_of_a_passkey() {
+        let plan = complete();
+        for passkey in &plan.passkeys {
+            let key = passkey.key().expect("a record");
+            assert_eq!(&Passkey::of(&key), passkey);
+        }
+    }
+}

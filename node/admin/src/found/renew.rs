@@ -1,0 +1,361 @@
+//! `redlatch certificate`: renews certificates without a restart.
+//!
+//! ```text
+//!   NAME.enrol ─▶ issue, on the machine with the authority's key ─▶ ROLE-NAME.pem ─▶ install, on the host ─▶ reload
+//! ```
+//!
+//! The private key stays on its host. The new certificate is for the same key, so all pins stay valid. Without the
+//! authority's key, `issue` writes requests for another authority.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use redlatch_client::Failure;
+use redlatch_client::answer::{InstalledCertificate, IssuedCertificate, IssuedCertificates};
+use redlatch_link::certificate::Leaf;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_link::transport::{Credentials, Tls, read_certificate};
+use redlatch_link::{setup, world};
+use redlatch_terminal::Done;
+use redlatch_terminal::output::{self, Format};
+use redlatch_types::OrganismId;
+
+use super::certificates::{self, Authority};
+use super::enrolment::{self, Enrolment};
+use super::requests;
+use crate::doctor::configuration::{self, Configuration};
+
+/// The longest validity of a certificate.
+const DAYS_MAX: i64 = 3_650;
+
+/// Commands of `redlatch certificate`.
+#[derive(Subcommand)]
+pub enum CertificateCommand {
+    /// Issue new certificates for enrolled parties, on the machine that has the authority's key.
+    Issue(Issue),
+    /// Replace the certificate of this host with a newer one.
+    Install(Install),
+}
+
+/// Options of `redlatch certificate issue`.
+#[derive(Args)]
+pub struct Issue {
+    /// The enrolment file of each party.
+    #[arg(required = true, value_name = "ENROLMENT")]
+    enrolments: Vec<PathBuf>,
+    /// Folder with the authority's key (ca.key). Without it, --out gets requests for your own authority.
+    #[arg(long, value_name = "DIR")]
+    authority: Option<PathBuf>,
+    /// The organism's genesis.
+    #[arg(long, value_name = "GENESIS")]
+    organism: PathBuf,
+    /// Folder for the certificates or the requests. Existing ones are replaced.
+    #[arg(long, value_name = "DIR")]
+    out: PathBuf,
+    /// Days for which the certificates are valid.
+    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=DAYS_MAX))]
+    days: u32,
+}
+
+/// Options of `redlatch certificate install`.
+#[derive(Args)]
+pub struct Install {
+    /// The new certificate.
+    #[arg(value_name = "CERTIFICATE")]
+    certificate: PathBuf,
+    /// Folder with the configuration of this host.
+    #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
+    folder: PathBuf,
+}
+
+/// Runs `redlatch certificate`.
+pub fn run(command: &CertificateCommand, format: Format) -> Done {
+    match command {
+        CertificateCommand::Issue(arguments) => issue(arguments, format),
+        CertificateCommand::Install(arguments) => install(arguments, format),
+    }
+}
+
+fn issue(arguments: &Issue, format: Format) -> Done {
+    let organism = setup::read_genesis(&arguments.organism)?;
+    let organism = organism.record().organism_id();
+    // Read all before writing any, so that a wrong enrolment leaves nothing half done.
+    let parties = arguments.enrolments.iter().map(|it| enrolment::read(it));
+    let parties: Vec<Enrolment> = parties.collect::<Result<_, _>>()?;
+    let (out, days) = (&arguments.out, arguments.days);
+    let ending = match &arguments.authority {
+        Some(folder) => {
+            write_certificates(&Authority::open(folder)?, organism, &parties, days, out)?;
+            "pem"
+        }
+        None => {
+            requests::write_parties(out, organism, &parties, days)?;
+            "pub"
+        }
+    };
+    let certificates = parties.iter().map(|party| IssuedCertificate {
+        party: party.party(),
+        fingerprint: party.fingerprint(),
+        file: requests::path(out, party, ending).display().to_string(),
+    });
+    let answer = IssuedCertificates {
+        certificates: certificates.collect(),
+    };
+    output::print(format, &answer, issued_text)?;
+    if arguments.authority.is_none() {
+        output::note(requests::NEXT);
+    }
+    Ok(0)
+}
+
+/// Issues all certificates, and then writes them.
+fn write_certificates(
+    authority: &Authority,
+    organism: OrganismId,
+    parties: &[Enrolment],
+    days: u32,
+    out: &Path,
+) -> Result<(), Failure> {
+    let issue = |party: &Enrolment| {
+        let key = certificates::public_key(party)?;
+        authority.issue_for(organism, party.role.tls_role(), &party.name, &key, days)
+    };
+    let issued: Vec<String> = parties.iter().map(issue).collect::<Result<_, Failure>>()?;
+    file::create_private_folder(out)?;
+    for (party, pem) in parties.iter().zip(&issued) {
+        let path = requests::path(out, party, "pem");
+        file::replace_file(&path, pem.as_bytes(), Access::Public)?;
+    }
+    Ok(())
+}
+
+fn issued_text(issued: &IssuedCertificates) -> String {
+    let rows = issued
+        .certificates
+        .iter()
+        .map(|it| vec![it.party.clone(), it.fingerprint.clone(), it.file.clone()]);
+    let headings = ["PARTY", "FINGERPRINT", "FILE"];
+    let table = output::table(&headings, &rows.collect::<Vec<_>>());
+    format!(
+        "{table}\ncompare each fingerprint with the one of the host before you send the certificate; there, run \
+         `redlatch certificate install`\n"
+    )
+}
+
+fn install(arguments: &Install, format: Format) -> Done {
+    let (path, folder) = (&arguments.certificate, &arguments.folder);
+    let new = read_certificate(path)?;
+    let bytes = file::read_file(path)?;
+    let holder = new.identity.short();
+    let mut users = Vec::new();
+    for (_, found) in configuration::find(folder) {
+        let configuration = found?;
+        let old = read_certificate(&configuration.tls.certificate)?;
+        if old.identity == new.identity {
+            check(path, &new, &old, &configuration.tls, world::now_unix_ms())?;
+            users.push(configuration);
+        }
+    }
+    if users.is_empty() {
+        let text = format!(
+            "no configuration in {} is that of {holder}",
+            folder.display()
+        );
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint("install the certificate on the host of its holder, or name another --folder"));
+    }
+    // Several configurations may name the same file.
+    let files: BTreeSet<&Path> = users
+        .iter()
+        .map(|it| it.tls.certificate.as_path())
+        .collect();
+    for target in &files {
+        file::replace_file(target, &bytes, Access::Public)?;
+    }
+    let answer = InstalledCertificate {
+        holder,
+        files: files.iter().map(|it| it.display().to_string()).collect(),
+        expires_at_ms: new.validity().expires_at_ms.into(),
+        reload: users.iter().filter_map(reload).collect(),
+    };
+    output::print(format, &answer, installed_text)?;
+    Ok(0)
+}
+
+fn reload(configuration: &Configuration) -> Option<String> {
+    configuration.kind.reload.map(str::to_owned)
+}
+
+/// Refuses a certificate that the running process would refuse at its reload, or that is no newer than the old one.
+fn check(path: &Path, new: &Leaf, old: &Leaf, tls: &Tls, now_ms: u64) -> Result<(), Failure> {
+    let refuse = |why: &str, hint: &str| {
+        let text = format!("{} {why}", path.display());
+        Err(Failure::new(ExitCode::Refused, text).hint(hint))
+    };
+    // This checks key, organism, issuer and the own pin.
+    Credentials::load(&Tls {
+        certificate: path.to_owned(),
+        ..tls.clone()
+    })?;
+    let validity = new.validity();
+    if now_ms < validity.starts_at_ms || now_ms >= validity.expires_at_ms {
+        return refuse(
+            "is not valid now",
+            "set the clock of this host, or have a new certificate issued",
+        );
+    }
+    if validity.expires_at_ms <= old.validity().expires_at_ms {
+        return refuse(
+            "expires no later than the certificate in use",
+            "nothing has to be done, or have one issued for more --days",
+        );
+    }
+    Ok(())
+}
+
+fn installed_text(installed: &InstalledCertificate) -> String {
+    let mut text = format!(
+        "{} has a certificate until {}\n",
+        installed.holder,
+        output::time(installed.expires_at_ms.0)
+    );
+    for command in &installed.reload {
+        text.push_str(&format!("now run: {command}\n"));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{
+        BasicConstraints, CertificateParams, DistinguishedName, ExtendedKeyUsagePurpose, IsCa,
+        Issuer, KeyPair, SanType, date_time_ymd,
+    };
+    use redlatch_link::{PeerIdentity, Role};
+    use redlatch_types::{Digest, Envelope, SigningKey};
+
+    use super::super::{genesis, samples};
+    use super::*;
+
+    /// A host with the certificate of `operator/anna`, and the authority that issued it.
+    struct Host {
+        folder: tempfile::TempDir,
+        authority: Issuer<'static, KeyPair>,
+        key: KeyPair,
+    }
+
+    impl Host {
+        fn new() -> Host {
+            let folder = tempfile::tempdir().expect("a temporary folder");
+            let key = KeyPair::generate().expect("a key");
+            let mut params = CertificateParams::default();
+            params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+            let ca = params.self_signed(&key).expect("an authority").pem();
+            let host = Host {
+                folder,
+                authority: Issuer::new(params, key),
+                key: KeyPair::generate().expect("a key"),
+            };
+            host.write("ca.pem", &ca);
+            host.write("tls.key", &host.key.serialize_pem());
+            host.write("tls.pem", &host.issue("anna", 2090));
+            let organism = Digest::of(b"organism");
+            let tls = format!(
+                "[tls]\norganism = \"{organism}\"\ncertificate = \"tls.pem\"\nkey = \"tls.key\"\n\
+                 authority = \"ca.pem\"\n"
+            );
+            host.write("client.toml", &tls);
+            host
+        }
+
+        fn write(&self, name: &str, text: &str) {
+            let path = self.folder.path().join(name);
+            file::replace_file(&path, text.as_bytes(), Access::Private).expect("written");
+        }
+
+        fn issue(&self, name: &str, until: i32) -> String {
+            let organism = OrganismId(Digest::of(b"organism"));
+            let identity = PeerIdentity::new(organism, Role::Operator, name).expect("a name");
+            let uri = identity.to_string().try_into().expect("a URI");
+            let mut params = CertificateParams::default();
+            params.distinguished_name = DistinguishedName::new();
+            params.subject_alt_names = vec![SanType::URI(uri)];
+            params.extended_key_usages = vec![
+                ExtendedKeyUsagePurpose::ClientAuth,
+                ExtendedKeyUsagePurpose::ServerAuth,
+            ];
+            params.not_after = date_time_ymd(until, 1, 1);
+            let issued = params.signed_by(&self.key, &self.authority);
+            issued.expect("a certificate").pem()
+        }
+
+        fn install(&self, certificate: &str) -> Done {
+            self.write("new.pem", certificate);
+            let arguments = Install {
+                certificate: self.folder.path().join("new.pem"),
+                folder: self.folder.path().to_owned(),
+            };
+            install(&arguments, Format::Json)
+        }
+
+        fn in_use(&self) -> Vec<u8> {
+            file::read_file(&self.folder.path().join("tls.pem")).expect("readable")
+        }
+    }
+
+    #[test]
+    fn a_later_party_gets_the_same_request_as_at_the_founding() {
+        let root = SigningKey::from_seed([9; 32]);
+        let plan = samples::plan();
+        let made = genesis::of(&plan, root.public_key(), samples::CREATED_AT, Digest::ZERO);
+        let made = made.expect("a genesis");
+        let sealed = Envelope::seal(made.scope(), &root, &made);
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = |name: &str| folder.path().join(name);
+        requests::write(&path("founding"), &sealed, &plan).expect("written");
+        let party = &plan.parties[0];
+        let text = enrolment::print(party).expect("an enrolment");
+        std::fs::write(path("later.enrol"), text).expect("written");
+        let arguments = Issue {
+            enrolments: vec![path("later.enrol")],
+            authority: None,
+            organism: path("founding/genesis.cbor"),
+            out: path("later"),
+            days: plan.certificate_days,
+        };
+        assert_eq!(issue(&arguments, Format::Json), Ok(0));
+        let names = ["README.txt", "node-n1.ext", "node-n1.pub"];
+        for name in names {
+            let read = |of: &str| std::fs::read_to_string(path(of).join(name)).expect("a file");
+            assert_eq!(read("later"), read("founding"), "{name}");
+        }
+        let written = std::fs::read_dir(path("later")).expect("a folder");
+        assert_eq!(written.count(), names.len());
+    }
+
+    #[test]
+    fn installs_a_certificate_that_expires_later() {
+        let host = Host::new();
+        let newer = host.issue("anna", 2095);
+        assert_eq!(host.install(&newer), Ok(0));
+        assert_eq!(host.in_use(), newer.as_bytes());
+    }
+
+    #[test]
+    fn refuses_an_older_certificate_one_of_another_party_and_one_for_another_key() {
+        let mut host = Host::new();
+        let before = host.in_use();
+        let refused = |host: &Host, certificate: &str, words: &str| {
+            let failure = host.install(certificate).expect_err("refused");
+            assert!(failure.text.contains(words), "{failure}");
+            assert_eq!(host.in_use(), before);
+        };
+        refused(&host, &host.issue("anna", 2090), "expires no later");
+        refused(&host, &host.issue("anna", 2020), "expired");
+        refused(&host, &host.issue("bob", 2095), "no configuration");
+        host.key = KeyPair::generate().expect("a key");
+        refused(&host, &host.issue("anna", 2095), "does not belong");
+    }
+}

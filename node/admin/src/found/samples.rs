@@ -1,0 +1,121 @@
+//! A founding plan for tests, with the parties of a whole organism.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use rcgen::{KeyPair, PublicKeyData};
+use redlatch_journal::development::authenticator::SoftAuthenticator;
+use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
+use redlatch_types::{Canonical, Digest, Envelope, SigningKey};
+
+use super::bundle::Bundle;
+use super::enrolment::{self, Enrolment, PartyRole};
+use super::plan::{self, Passkey, Plan, SentinelRules};
+use super::{certificates, genesis};
+use crate::found::init::certificates::{Authority, AuthorityFiles};
+use crate::found::init::stops::{branches, own_resources};
+
+/// When the organism is created: 2026-12-24, in milliseconds since 1970.
+pub(crate) const CREATED_AT: u64 = 1_798_070_400_000;
+
+const SITE: &str = "ops.example";
+
+/// The private signing key of a party in [`plan()`], by its place in the list of parties.
+pub(crate) fn signing_key(party: u8, purpose: u8) -> SigningKey {
+    SigningKey::from_seed([100 + 3 * party + purpose; 32])
+}
+
+fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
+    let keys = role.key_names().iter().zip(0..);
+    let keys = keys.map(|(purpose, at)| {
+        let key = signing_key(number, at).public_key();
+        ((*purpose).to_owned(), key.to_string())
+    });
+    let of_seat = |text: String| match role.has_seat() {
+        true => text,
+        false => String::new(),
+    };
+    let tls = KeyPair::generate().expect("a key");
+    Enrolment {
+        version: enrolment::VERSION,
+        role,
+        name: name.to_owned(),
+        address: of_seat(format!("{name}.example")),
+        domain: of_seat(format!("site-{name}")),
+        build: of_seat("0a".repeat(32)),
+        keys: keys.collect(),
+        tls_key: BASE64_STANDARD.encode(tls.subject_public_key_info()),
+    }
+}
+
+fn passkey(number: u8, person: &str) -> Passkey {
+    let authenticator = SoftAuthenticator::ed_dsa([number; 32], vec![number], 0);
+    let subject = person.parse().expect("a name");
+    let key = HumanKeyV1 {
+        attestation_class: AttestationClass::Hardware,
+        relying_party_optional: Some(Text::lossy(SITE)),
+        ..authenticator.enrolled(subject, 0).expect("a valid key")
+    };
+    Passkey {
+        person: person.to_owned(),
+        device: format!("key {number}"),
+        record: BASE64_STANDARD.encode(key.to_canonical()),
+    }
+}
+
+/// A plan that can be signed. Its TLS keys are new in each call.
+pub(crate) fn plan() -> Plan {
+    let parties = [
+        (PartyRole::Node, "n1"),
+        (PartyRole::Node, "n2"),
+        (PartyRole::Node, "n3"),
+        (PartyRole::Verifier, "v1"),
+        (PartyRole::Verifier, "v2"),
+        (PartyRole::Verifier, "v3"),
+        (PartyRole::Verifier, "v4"),
+        (PartyRole::Sentinel, "sentinel"),
+        (PartyRole::Actuator, "actuator"),
+        (PartyRole::Agent, "agent"),
+        (PartyRole::Gate, "gate"),
+        (PartyRole::Runner, "runner"),
+        (PartyRole::Operator, "operator"),
+        (PartyRole::Person, "anna"),
+        (PartyRole::Person, "ben"),
+        (PartyRole::Person, "cleo"),
+    ];
+    let parties = parties.iter().zip(1..);
+    let passkeys = ["anna", "ben", "cleo"].into_iter().zip(1..);
+    Plan {
+        version: plan::VERSION,
+        organism: "acme".to_owned(),
+        approvals: 1,
+        repositories: vec!["shop".to_owned()],
+        passkey_classes: vec!["hardware".to_owned()],
+        certificate_days: 365,
+        relying_parties: BTreeMap::from([(SITE.to_owned(), vec![format!("https://{SITE}")])]),
+        builds: BTreeMap::new(),
+        sentinel: SentinelRules {
+            allowed: [&[branches("shop")][..], &own_resources()].concat(),
+            forbidden: Vec::new(),
+        },
+        parties: parties
+            .map(|((role, name), number)| party(number, *role, name))
+            .collect(),
+        passkeys: passkeys
+            .map(|(person, number)| passkey(number, person))
+            .collect(),
+    }
+}
+
+/// The signed bundle of a plan, with a new authority.
+pub(crate) fn bundle(plan: &Plan, root: &SigningKey) -> Bundle {
+    let genesis = genesis::of(plan, root.public_key(), CREATED_AT, Digest::ZERO);
+    let genesis = genesis.expect("a genesis");
+    let files = AuthorityFiles::draw("test authority").expect("an authority");
+    let authority = Authority::of_pem(&files.certificate, &files.key).expect("an authority");
+    let issued = certificates::issue(&authority, &genesis, plan).expect("certificates");
+    let sealed = Envelope::seal(genesis.scope(), root, &genesis);
+    let authority = files.certificate.into_bytes();
+    Bundle::seal(root, sealed, plan, authority, issued).expect("a bundle")
+}

@@ -1,0 +1,277 @@
+//! `redlatch found sign`: the root signs a new organism, on a machine without a network.
+//!
+//! ```text
+//!   founding.toml ─▶ check ─▶ every term on the screen ─▶ `sign` ─▶ keys on two media ─▶ genesis ─▶ certificates ─▶ bundle
+//! ```
+//!
+//! Nothing is written before the person has confirmed the terms. An interrupted command can be repeated: it uses the
+//! keys that are on the media.
+
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use clap::Args;
+use redlatch_client::answer::SignedFounding;
+use redlatch_client::{Failure, client, escape};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, Destination, FileError};
+use redlatch_link::world;
+use redlatch_terminal::Done;
+use redlatch_terminal::output::{self, Format};
+use redlatch_types::records::{GenesisV1, PartyCertificate};
+use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
+
+use super::bundle::Bundle;
+use super::certificates::{self, DAY_MS};
+use super::media::Media;
+use super::plan::{self, Plan};
+use super::{check, genesis, requests, terms};
+use crate::found::init::certificates::Authority;
+use crate::found::init::try_genesis;
+use crate::root;
+
+/// 2026-01-01. A clock before this date is wrong.
+const CLOCK_MIN_MS: u64 = 1_767_225_600_000;
+
+#[derive(Args)]
+pub struct SignArguments {
+    /// The founding plan, from `redlatch found plan`.
+    plan: PathBuf,
+    /// Folder for the keys of the root and of the certificate authority. Name two, each on a medium of its own.
+    #[arg(long = "root", value_name = "DIR", required = true)]
+    media: Vec<PathBuf>,
+    /// Accept a single copy of these keys.
+    #[arg(long)]
+    one_copy: bool,
+    /// File for the bundle.
+    #[arg(long, value_name = "FILE", required_unless_present = "requests")]
+    out: Option<PathBuf>,
+    /// Use the company's own certificate authority: write what it needs to this folder, and no bundle yet.
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["out", "authority", "certificates"])]
+    requests: Option<PathBuf>,
+    /// Certificate of the company's own authority.
+    #[arg(long, value_name = "FILE", requires = "certificates")]
+    authority: Option<PathBuf>,
+    /// Folder of --requests, to which the authority has added the certificates.
+    #[arg(long, value_name = "DIR", requires = "authority")]
+    certificates: Option<PathBuf>,
+    /// Do not ask for confirmation. Use this only if the terms were already read.
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) fn run(arguments: &SignArguments, format: Format) -> Done {
+    let plan = checked_plan(&arguments.plan)?;
+    let now = world::now_unix_ms();
+    check_clock(now, &arguments.plan)?;
+    if let Some(path) = &arguments.out {
+        check_new(path)?;
+    }
+    let media = Media::open(&arguments.media, arguments.one_copy)?;
+    let requested = match &arguments.certificates {
+        Some(folder) => Some(requests::read_genesis(folder, &plan)?),
+        None => None,
+    };
+    let created_at = requested.as_ref().map_or(now, |it| it.record().created_at);
+    output::note(&terms::of(&plan, created_at)?);
+    if !arguments.yes && !root::confirmed()? {
+        return Err(Failure::new(
+            ExitCode::Refused,
+            "not confirmed: nothing was signed",
+        ));
+    }
+    let root = media.root_key()?;
+    let genesis = match requested {
+        Some(genesis) => genesis,
+        None => signed_genesis(&plan, &root, now)?,
+    };
+    let answer = match (&arguments.requests, &arguments.out) {
+        (Some(folder), _) => {
+            requests::write(folder, genesis.envelope(), &plan)?;
+            answer(genesis.envelope(), folder, None)
+        }
+        (None, Some(out)) => {
+            let (authority, issued) = certify(arguments, &media, &genesis, &plan, now)?;
+            let sealed = genesis.envelope().clone();
+            let bundle = Bundle::seal(&root, sealed, &plan, authority, issued)?;
+            file::create_file(out, &bundle.envelope.to_canonical(), Access::Public)?;
+            answer(&bundle.envelope, out, Some(bundle.fingerprint()))
+        }
+        (None, None) => {
+            let text = "no file is named: pass --out";
+            return Err(Failure::new(ExitCode::Usage, text));
+        }
+    };
+    print(&answer, format)
+}
+
+/// Refuses a path at which no new file can be written.
+fn check_new(path: &Path) -> Result<(), FileError> {
+    let out = Destination::of(path)?;
+    let path = path.to_owned();
+    match out.file() {
+        None => Err(FileError::NotRegular { path }),
+        Some(file) if file.exists() => Err(FileError::Exists { path }),
+        Some(_) => Ok(()),
+    }
+}
+
+fn print(answer: &SignedFounding, format: Format) -> Done {
+    output::print(format, answer, |answer| {
+        let fingerprint = answer.fingerprint.clone();
+        output::lines(&[
+            ("organism", answer.organism.clone()),
+            ("root", answer.root.clone()),
+            ("file", answer.file.clone()),
+            (
+                "fingerprint",
+                fingerprint.unwrap_or_else(|| "none yet".to_owned()),
+            ),
+        ])
+    })?;
+    output::note(match answer.fingerprint {
+        Some(_) => {
+            "next, on every host: redlatch install BUNDLE; each host shows the same fingerprint\n\
+             store the media apart from each other, and never connect them to a machine with a network"
+        }
+        None => requests::NEXT,
+    });
+    Ok(0)
+}
+
+fn answer(signed: &Envelope, file: &Path, fingerprint: Option<String>) -> SignedFounding {
+    SignedFounding {
+        organism: signed.scope.organism_id.to_string(),
+        root: signed.key.to_string(),
+        file: file.display().to_string(),
+        fingerprint,
+    }
+}
+
+/// Reads a plan that can be signed.
+fn checked_plan(path: &Path) -> Result<Plan, Failure> {
+    let plan = plan::read(path)?;
+    let problems = check::problems(&plan);
+    if problems.is_empty() {
+        return Ok(plan);
+    }
+    let problems = problems
+        .iter()
+        .map(|it| format!("\n- {}", escape::value(it)));
+    let problems: String = problems.collect();
+    let text = format!("{} cannot be signed:{problems}", path.display());
+    Err(Failure::new(ExitCode::Usage, text)
+        .hint("correct the plan, or create it again with redlatch found plan"))
+}
+
+/// Refuses a clock that is more than a day behind the plan. All hosts take the creation time from this machine.
+fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
+    let modified = std::fs::metadata(plan).and_then(|it| it.modified()).ok();
+    let modified = modified.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+    let modified = modified.map_or(0, |it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+    let earliest = modified.saturating_sub(DAY_MS).max(CLOCK_MIN_MS);
+    if now >= earliest {
+        return Ok(());
+    }
+    let (now, earliest) = (output::time(now), output::time(earliest));
+    let text =
+        format!("the clock of this machine is wrong: it says {now}, which is before {earliest}");
+    Err(Failure::new(ExitCode::Usage, text).hint("set it: date --utc --set \"YYYY-MM-DD hh:mm\""))
+}
+
+/// Makes and signs the genesis. The organism's id is fixed from here on.
+fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<GenesisV1>, Failure> {
+    let made = genesis::of(plan, root.public_key(), now, client::random())?;
+    let sealed = Envelope::seal(made.scope(), root, &made);
+    try_genesis(&sealed)?;
+    let signed = sealed.open();
+    signed.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
+}
+
+/// The certificate of the authority, and the parties' certificates from it.
+fn certify(
+    arguments: &SignArguments,
+    media: &Media,
+    genesis: &Signed<GenesisV1>,
+    plan: &Plan,
+    now: u64,
+) -> Result<(Vec<u8>, Vec<PartyCertificate>), Failure> {
+    if let (Some(authority), Some(folder)) = (&arguments.authority, &arguments.certificates) {
+        let authority = file::read_file(authority)?;
+        let issued = requests::issued(folder, &authority, genesis.envelope(), plan, now)?;
+        return Ok((authority, issued));
+    }
+    let files = media.authority()?;
+    let authority = Authority::of_pem(&files.certificate, &files.key)?;
+    let issued = certificates::issue(&authority, genesis.record(), plan)?;
+    Ok((files.certificate.into_bytes(), issued))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::samples;
+    use super::*;
+
+    fn arguments(folder: &Path, out: &str) -> SignArguments {
+        let media = ["a", "b"].map(|name| folder.join(name));
+        for medium in &media {
+            std::fs::create_dir_all(medium).expect("created");
+        }
+        SignArguments {
+            plan: folder.join("founding.toml"),
+            media: media.into(),
+            one_copy: false,
+            out: Some(folder.join(out)),
+            requests: None,
+            authority: None,
+            certificates: None,
+            yes: true,
+        }
+    }
+
+    #[test]
+    fn signs_two_organisms_with_the_same_root() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let folder = folder.path();
+        let text = plan::print(&samples::plan()).expect("a plan");
+        std::fs::write(folder.join("founding.toml"), text).expect("written");
+        let signed = ["one.bundle", "two.bundle"].map(|out| {
+            let arguments = arguments(folder, out);
+            assert_eq!(run(&arguments, Format::Json), Ok(0));
+            let again = run(&arguments, Format::Json).expect_err("exists");
+            assert!(again.text.contains("already exists"), "{again}");
+            Bundle::read(&folder.join(out)).expect("a bundle")
+        });
+        assert_eq!(signed[0].envelope.key, signed[1].envelope.key);
+        assert_eq!(signed[0].record.authority, signed[1].record.authority);
+        assert_ne!(signed[0].envelope.scope, signed[1].envelope.scope);
+    }
+
+    #[test]
+    fn a_plan_with_problems_writes_nothing() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let folder = folder.path();
+        let mut plan = samples::plan();
+        plan.parties.retain(|it| it.name != "sentinel");
+        let text = plan::print(&plan).expect("a plan");
+        std::fs::write(folder.join("founding.toml"), text).expect("written");
+        let arguments = arguments(folder, "one.bundle");
+        assert!(run(&arguments, Format::Json).is_err());
+        for medium in &arguments.media {
+            let mut files = std::fs::read_dir(medium).expect("a folder");
+            assert!(files.next().is_none(), "{}", medium.display());
+        }
+    }
+
+    #[test]
+    fn refuses_a_clock_that_is_behind() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("founding.toml");
+        assert!(check_clock(CLOCK_MIN_MS - 1, &file).is_err());
+        assert!(check_clock(CLOCK_MIN_MS, &file).is_ok());
+        std::fs::write(&file, "").expect("written");
+        let now = world::now_unix_ms();
+        assert!(check_clock(now, &file).is_ok());
+        assert!(check_clock(now - 2 * DAY_MS, &file).is_err());
+    }
+}

@@ -1,0 +1,393 @@
+//! `redlatch found agree` and `redlatch found start`: the beginning of a production journal.
+//!
+//! ```text
+//!   seats, by themselves ──┐
+//!   found agree, persons ──┴▶ signed words on the nodes ─▶ found start: all there? ─▶ the journal begins
+//! ```
+//!
+//! The nodes decide whether the journal may begin. These commands show what they lack, and bring each word to the nodes
+//! that do not have it yet. A repeat of both is safe.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use futures::future::join_all;
+use redlatch_client::answer::{FoundingAnswer, State};
+use redlatch_client::client::time_limit;
+use redlatch_client::{Client, Failure, status};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::founding::{FoundingNode, Speaker};
+use redlatch_link::transport::status_text;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1::WordsResponse;
+use redlatch_terminal::output::{self, note};
+use redlatch_terminal::{Common, Done};
+use redlatch_types::founding::{Objection, parties};
+use redlatch_types::records::FoundingWordV1;
+use redlatch_types::{Canonical, Digest, Envelope};
+use tonic::Status;
+
+use super::bundle::Bundle;
+
+/// Pause between two rounds of questions to the nodes.
+const ROUND_PAUSE: Duration = Duration::from_secs(2);
+
+/// Arguments of `found start`.
+#[derive(Args)]
+pub struct Start {
+    /// The bundle that `redlatch found sign` has written.
+    bundle: PathBuf,
+    /// Longest wait for the parties and for the first decisions, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
+    wait: u64,
+}
+
+/// Arguments of `found agree`.
+#[derive(Args)]
+pub struct Agree {
+    /// The bundle that `redlatch found sign` has written.
+    bundle: PathBuf,
+}
+
+/// What the nodes answer, by node.
+type Answers = BTreeMap<String, Result<WordsResponse, Status>>;
+
+/// Opens the bundle, and the client of the same organism.
+fn open(path: &Path, common: &Common, subject: &str) -> Result<(Bundle, Client), Failure> {
+    let bundle = Bundle::read(path)?;
+    let client = common.client(subject)?;
+    if *client.genesis == bundle.genesis {
+        return Ok((bundle, client));
+    }
+    let text = "the configuration belongs to another organism than the bundle";
+    Err(Failure::new(ExitCode::Refused, text)
+        .hint("run `redlatch install BUNDLE` on this host, and pass its client.toml with --config"))
+}
+
+fn answer(bundle: &Bundle, party: String, begun: bool, missing: Vec<String>) -> FoundingAnswer {
+    FoundingAnswer {
+        organism: bundle.genesis.organism_id().to_string(),
+        bundle: bundle.fingerprint(),
+        party,
+        begun,
+        missing,
+    }
+}
+
+/// Agrees to the beginning as a person.
+///
+/// # Errors
+/// [`Failure`] if the key belongs to no person of the bundle, or if no node receives the word.
+pub(crate) async fn agree(arguments: &Agree, common: &Common) -> Done {
+    let (bundle, client) = open(&arguments.bundle, common, "approver")?;
+    let key = client.key()?;
+    let mut parties = parties(&bundle.genesis).into_iter();
+    let person = parties.find(|it| !it.is_seat && it.key == key.public_key());
+    let Some(person) = person else {
+        let text = "the configured signing key belongs to no person of this bundle";
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint("pass your own client.toml with --config; seats agree by themselves"));
+    };
+    note(&format!(
+        "{} agrees to the beginning of {} with the bundle {}",
+        person.name,
+        bundle.genesis.organism_name,
+        bundle.fingerprint()
+    ));
+    let speaker = Speaker {
+        scope: bundle.genesis.scope(),
+        party: person.name.clone(),
+        key,
+        bundle_digest: bundle.digest(),
+    };
+    let word = speaker.word(false);
+    let nodes = client.founding_nodes()?;
+    let said = join_all(nodes.iter().map(|node| node.say(&word))).await;
+    let mut first_error = None;
+    for (node, result) in nodes.iter().zip(&said) {
+        if let Err(status) = result {
+            let text = format!("{} did not receive it: {}", node.name, status_text(status));
+            note(&text);
+            first_error.get_or_insert(text);
+        }
+    }
+    if let (Some(text), false) = (first_error, said.iter().any(Result::is_ok)) {
+        return Err(Failure::new(ExitCode::Unavailable, text)
+            .hint("run the same command again when the nodes run: a repeat is safe"));
+    }
+    let begun = said.iter().flatten().any(|begun| *begun);
+    let missing = match begun {
+        true => Vec::new(),
+        false => missing(&bundle, &ask(&nodes).await).into_keys().collect(),
+    };
+    let answer = answer(&bundle, person.name, begun, missing);
+    output::print(common.output, &answer, text)?;
+    Ok(0)
+}
+
+fn text(answer: &FoundingAnswer) -> String {
+    let state = match (answer.begun, answer.missing.is_empty()) {
+        (true, _) => "the journal has begun".to_owned(),
+        (false, true) => {
+            "every party has agreed: the operator runs `redlatch found start`".to_owned()
+        }
+        (false, false) => format!("not agreed yet: {}", answer.missing.join(", ")),
+    };
+    let party = answer.party.clone();
+    output::lines(&[
+        ("organism", answer.organism.clone()),
+        ("bundle", answer.bundle.clone()),
+        ("agreed", party),
+        ("state", state),
+    ])
+}
+
+/// Waits for every party, begins the journal, and waits until the organism can decide.
+///
+/// # Errors
+/// [`Failure`] that names what is missing when the time is over.
+pub(crate) async fn start(arguments: &Start, common: &Common) -> Done {
+    let (bundle, client) = open(&arguments.bundle, common, "operator")?;
+    let until = Monotonic::now().plus(time_limit(arguments.wait));
+    note(&format!(
+        "founding {} with the bundle {}",
+        bundle.genesis.organism_name,
+        bundle.fingerprint()
+    ));
+    begin(&bundle, &client.founding_nodes()?, until).await?;
+    note("the journal has begun; waiting for a leader and the verifiers' key");
+    wait_until_ready(&client, until).await?;
+    let party = client.certificate().0;
+    let answer = answer(&bundle, party, true, Vec::new());
+    output::print(common.output, &answer, text)?;
+    Ok(0)
+}
+
+/// Begins the journal on the first node that has all words.
+async fn begin(bundle: &Bundle, nodes: &[FoundingNode], until: Monotonic) -> Result<(), Failure> {
+    let digest = bundle.digest();
+    let mut shown = String::new();
+    loop {
+        let answers = ask(nodes).await;
+        if answers.values().flatten().any(|it| it.begun) {
+            return Ok(());
+        }
+        bring_words(nodes, &answers).await;
+        let mut reasons = lacking(bundle, &answers);
+        if reasons.is_empty() {
+            match begin_on_any(nodes, digest).await {
+                Ok(()) => return Ok(()),
+                Err(reason) => reasons.push(reason),
+            }
+        }
+        let lacking = reasons.join("\n  ");
+        if until.since(Monotonic::now()).is_zero() {
+            let text = format!("the journal has not begun:\n  {lacking}");
+            return Err(Failure::new(ExitCode::Unavailable, text)
+                .hint("nothing has changed; run the same command again"));
+        }
+        if lacking != shown {
+            note(&format!("waiting for:\n  {lacking}"));
+            shown = lacking;
+        }
+        world::sleep(ROUND_PAUSE).await;
+    }
+}
+
+/// Asks every node who has not agreed.
+async fn ask(nodes: &[FoundingNode]) -> Answers {
+    let answers = join_all(nodes.iter().map(FoundingNode::words)).await;
+    let names = nodes.iter().map(|it| it.name.clone());
+    names.zip(answers).collect()
+}
+
+/// Brings each word to all nodes. A node that was restarted has forgotten the words of persons, who say them only once.
+async fn bring_words(nodes: &[FoundingNode], answers: &Answers) {
+    let words: BTreeSet<&Vec<u8>> = answers
+        .values()
+        .flatten()
+        .flat_map(|it| &it.words)
+        .collect();
+    for node in nodes {
+        let Some(Ok(answer)) = answers.get(&node.name) else {
+            continue;
+        };
+        let is_missing = |word: &Envelope| {
+            let word = word.open::<FoundingWordV1>();
+            let party = word.map(|it| it.record().party.to_string());
+            party.is_ok_and(|party| answer.missing.iter().any(|it| it.party == party))
+        };
+        let envelopes = words.iter().map(|word| Envelope::from_canonical(word));
+        for word in envelopes.flatten().filter(is_missing) {
+            // The next round shows what the node lacks.
+            let _ = node.say(&word).await;
+        }
+    }
+}
+
+/// Begins on the first node that does. The others get the journal from it.
+async fn begin_on_any(nodes: &[FoundingNode], digest: Digest) -> Result<(), String> {
+    let mut reason = String::from("no node is configured");
+    for node in nodes {
+        match node.begin(digest).await {
+            Ok(()) => return Ok(()),
+            Err(status) => reason = format!("node/{}: {}", node.name, status_text(&status)),
+        }
+    }
+    Err(reason)
+}
+
+/// Parties whose words no node has, each with the reason. None if no node answers.
+fn missing(bundle: &Bundle, answers: &Answers) -> BTreeMap<String, String> {
+    let answers = || answers.values().flatten();
+    let parties = parties(&bundle.genesis).into_iter();
+    let missing = parties.filter_map(|party| {
+        let reasons = answers().map(|it| it.missing.iter().find(|it| it.party == party.name));
+        let reasons: Option<Vec<_>> = reasons.collect();
+        let reason = reasons?.first()?.reason.clone();
+        Some((party.name, reason))
+    });
+    missing.collect()
+}
+
+/// One line for each thing that prevents the beginning, with what to do.
+fn lacking(bundle: &Bundle, answers: &Answers) -> Vec<String> {
+    let digest = bundle.digest();
+    let mut lines = Vec::new();
+    for (node, answer) in answers {
+        match answer {
+            Err(status) => lines.push(format!(
+                "node/{node} does not answer: {}",
+                status_text(status)
+            )),
+            Ok(it) if !it.obstacle.is_empty() => {
+                lines.push(format!("node/{node}: {}", it.obstacle))
+            }
+            Ok(it) if it.bundle_digest != digest.0 => lines.push(format!(
+                "node/{node} has another bundle: run `redlatch install` there"
+            )),
+            Ok(_) => {}
+        }
+    }
+    let missing = missing(bundle, answers).into_iter();
+    lines.extend(missing.map(|(party, reason)| {
+        let todo = advice(bundle, &party, &reason);
+        format!("{party} {reason}: {todo}")
+    }));
+    lines
+}
+
+/// What to do so that a party agrees. `reason` is the text of an [`Objection`].
+fn advice(bundle: &Bundle, party: &str, reason: &str) -> String {
+    let seat = bundle.plan.parties.iter().find(|it| it.party() == party);
+    let address = seat.map_or("", |it| it.address.as_str());
+    let host = match address.is_empty() {
+        true => "its host",
+        false => address,
+    };
+    let is = |objection: Objection| reason == objection.to_string();
+    if is(Objection::AheadOfClock) {
+        return format!("compare the clocks of {host} and of the nodes");
+    } else if is(Objection::OtherBundle) {
+        return format!("run `redlatch install` with this bundle on {host}");
+    } else if is(Objection::NotEmpty) {
+        return format!(
+            "if this organism has ever run, restore its nodes and begin no other journal; if not, stop the service on \
+             {host} and empty its data folder"
+        );
+    }
+    match party.strip_prefix("person/") {
+        Some(person) => format!("{person} runs `redlatch found agree BUNDLE`"),
+        None => format!("check its service on {host}"),
+    }
+}
+
+/// Waits for a leader, the applied genesis and the key of the verifiers.
+async fn wait_until_ready(client: &Client, until: Monotonic) -> Result<(), Failure> {
+    loop {
+        client.restart_deadline();
+        let missing = match status::of_nodes(client).await {
+            Err(failure) => failure.text,
+            Ok(report) if report.state == State::Unavailable => {
+                "no majority of the nodes with a leader answers".to_owned()
+            }
+            Ok(report) if report.mode.is_empty() => "the genesis is not applied yet".to_owned(),
+            Ok(report) if report.quorum_key_epoch.0 == 0 => {
+                "the four verifiers have not made their common key yet".to_owned()
+            }
+            Ok(_) => return Ok(()),
+        };
+        if until.since(Monotonic::now()).is_zero() {
+            let text = format!("the journal has begun, but the organism is not ready: {missing}");
+            return Err(Failure::new(ExitCode::Unavailable, text)
+                .hint("see `redlatch status`, or run the same command again"));
+        }
+        world::sleep(ROUND_PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_proto::v1::MissingWord;
+    use redlatch_types::SigningKey;
+
+    use super::super::samples;
+    use super::*;
+
+    fn bundle() -> Bundle {
+        samples::bundle(&samples::plan(), &SigningKey::from_seed([9; 32]))
+    }
+
+    /// The answer of a node that lacks the word of one party.
+    fn lacks(bundle: &Bundle, party: &str, reason: Objection) -> Result<WordsResponse, Status> {
+        Ok(WordsResponse {
+            bundle_digest: bundle.digest().0.to_vec(),
+            missing: vec![MissingWord {
+                party: party.to_owned(),
+                reason: reason.to_string(),
+            }],
+            ..WordsResponse::default()
+        })
+    }
+
+    #[test]
+    fn names_only_the_nodes_while_none_answers() {
+        let answers = Answers::from([("n1".to_owned(), Err(Status::unavailable("refused")))]);
+        let lines = lacking(&bundle(), &answers);
+        assert_eq!(lines.len(), 1, "{lines:?}");
+        assert!(lines[0].contains("node/n1 does not answer"), "{lines:?}");
+    }
+
+    #[test]
+    fn says_what_to_do_about_each_objection() {
+        let bundle = bundle();
+        let cases = [
+            (
+                "person/anna",
+                Objection::Silent,
+                "anna runs `redlatch found agree",
+            ),
+            (
+                "person/anna",
+                Objection::Expired,
+                "anna runs `redlatch found agree",
+            ),
+            ("person/anna", Objection::AheadOfClock, "compare the clocks"),
+            (
+                "verifier/v1",
+                Objection::Silent,
+                "check its service on v1.example",
+            ),
+            ("verifier/v1", Objection::OtherBundle, "redlatch install"),
+            ("verifier/v1", Objection::NotEmpty, "empty its data folder"),
+        ];
+        for (party, reason, expected) in cases {
+            let answers = Answers::from([("n1".to_owned(), lacks(&bundle, party, reason))]);
+            let lines = lacking(&bundle, &answers);
+            assert_eq!(lines.len(), 1, "{lines:?}");
+            assert!(lines[0].contains(expected), "{lines:?}");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The terms of a founding plan in plain words, as the person at the root's machine reads them.
+
+use redlatch_client::Failure;
+use redlatch_terminal::output;
+
+use super::check::tolerances;
+use super::enrolment::{Enrolment, PartyRole};
+use super::gather::sentence;
+use super::genesis;
+use super::plan::Plan;
+
+/// Every term of the plan. All values are escaped.
+///
+/// # Errors
+/// [`Failure`] if the record of a passkey cannot be read.
+pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
+    let sites = plan.relying_parties.values().flatten();
+    let tolerances = tolerances(plan);
+    let created_at = output::time(created_at);
+    let facts = output::lines(&[
+        ("organism", plan.organism.clone()),
+        (
+            "created at",
+            format!("{created_at}, by the clock of this machine"),
+        ),
+        ("who decides", decisions(plan)),
+        ("hosts", sentence(&tolerances.hosts, "host")),
+        ("domains", sentence(&tolerances.domains, "failure domain")),
+        ("persons", sentence(&tolerances.persons, "person")),
+        ("repositories", list(&plan.repositories)),
+        ("sentinel allows", list(&plan.sentinel.allowed)),
+        ("sentinel forbids", list(&plan.sentinel.forbidden)),
+        ("passkeys", list(&plan.passkey_classes)),
+        ("persons approve at", list(sites)),
+        (
+            "certificates",
+            format!("valid for {} days", plan.certificate_days),
+        ),
+    ]);
+    let (parties, passkeys) = (parties(plan), passkeys(plan)?);
+    Ok(format!("{facts}\n{parties}\n{passkeys}\n{}", builds(plan)))
+}
+
+fn list<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    let texts: Vec<&str> = texts.into_iter().map(String::as_str).collect();
+    match texts.is_empty() {
+        true => "nothing".to_owned(),
+        false => texts.join(", "),
+    }
+}
+
+fn decisions(plan: &Plan) -> String {
+    format!(
+        "persons decide everything: {} of {} must approve, and no person approves their own proposals",
+        plan.approvals,
+        plan.of_role(PartyRole::Person).count()
+    )
+}
+
+fn parties(plan: &Plan) -> String {
+    let row = |party: &Enrolment| {
+        let (address, domain) = (party.address.clone(), party.domain.clone());
+        vec![party.party(), party.fingerprint(), address, domain]
+    };
+    let rows: Vec<Vec<String>> = plan.parties.iter().map(row).collect();
+    output::table(
+        &["PARTY", "FINGERPRINT", "ADDRESS", "FAILURE DOMAIN"],
+        &rows,
+    )
+}
+
+fn passkeys(plan: &Plan) -> Result<String, Failure> {
+    let mut rows = Vec::new();
+    for passkey in &plan.passkeys {
+        let class = genesis::human_key(passkey)?.attestation_class;
+        let (person, device) = (passkey.person.clone(), passkey.device.clone());
+        rows.push(vec![person, device, class.location().to_owned()]);
+    }
+    Ok(output::table(&["PERSON", "DEVICE", "KEY"], &rows))
+}
+
+fn builds(plan: &Plan) -> String {
+    let seats = [
+        PartyRole::Node,
+        PartyRole::Verifier,
+        PartyRole::Sentinel,
+        PartyRole::Actuator,
+    ];
+    let row = |role: PartyRole| {
+        let builds = genesis::builds(plan, role);
+        let builds =
+            builds.map_or_else(|| "any".to_owned(), |it| it.trim_end().replace('\n', ", "));
+        vec![role.to_string(), builds]
+    };
+    output::table(&["ROLE", "ALLOWED BUILDS"], &seats.map(row))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::samples;
+    use super::*;
+
+    #[test]
+    fn shows_every_party_and_escapes_their_texts() {
+        let mut plan = samples::plan();
+        plan.passkeys[0].device = "key\nperson  mallory".to_owned();
+        let shown = of(&plan, samples::CREATED_AT).expect("a text");
+        for party in &plan.parties {
+            let line = format!("{}  ", party.party());
+            assert!(shown.contains(&line), "{shown}");
+            assert!(shown.contains(&party.fingerprint()), "{shown}");
+        }
+        for text in [
+            "2026-12-24",
+            "1 of 3 must approve",
+            "nothing is decided without sentinel/sentinel, actuator/actuator",
+            "shop:refs/heads/",
+            "https://ops.example",
+            "key\\u{a}person  mallory",
+            "device-bound",
+        ] {
+            assert!(shown.contains(text), "{text} is not in\n{shown}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The recovery of a development organism: its folder has all stores and all keys, so one command does every step.
+
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::keys;
+use redlatch_model::config::NodeConfig;
+use redlatch_terminal::Common;
+use redlatch_terminal::output::note;
+use redlatch_tiles::TileFolder;
+use redlatch_types::records::RootActV1;
+use redlatch_types::{Envelope, Signed};
+
+use super::collect::{Backup, check_organism, lock_backup, open_store};
+use super::draft::{check, draft};
+use super::known::Known;
+use super::survivors::Answers;
+use crate::dev;
+use crate::root::draft::Changes;
+
+/// How long verifiers and sentinel may take to start.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// Asks all parties of the organism in `folder`, and signs the act that begins a new history after a backup. `nodes`
+/// has the name and configuration of each node. No process of the organism may run. Calls `confirm` when all inputs
+/// are there, before the long work.
+///
+/// # Errors
+/// [`Failure`] if the backup cannot be used, or if the stores contradict each other.
+pub(crate) async fn sign_act(
+    folder: &Path,
+    backup: &Path,
+    nodes: &[(String, NodeConfig)],
+    common: &Common,
+    confirm: impl FnOnce() -> Result<(), Failure>,
+) -> Result<Signed<RootActV1>, Failure> {
+    let (_lock, head) = lock_backup(backup)?;
+    let common = Common {
+        config: None,
+        dir: Some(folder.to_owned()),
+        subject: None,
+        ..common.clone()
+    };
+    let client = common.client("operator")?;
+    check_organism(backup, &head, &client)?;
+    let root = keys::load_key(&folder.join("authority").join("root.key"))?;
+    confirm()?;
+    let backup_folder = TileFolder::new(backup);
+    let backup = Backup::read(backup)?;
+    let mut answers = Answers::default();
+    for (name, node) in nodes {
+        match open_store(&node.data, head.checkpoint.origin.organism) {
+            Ok(store) => answers.tails.push(backup.read_store(&store).await?),
+            // The node has lost its disk.
+            Err(failure) if failure.code == ExitCode::Usage => {
+                note(&format!("{name}: {}", failure.text));
+            }
+            Err(failure) if failure.code == ExitCode::Error => {
+                let data = node.data.display();
+                let hint = format!("to restore without this disk, move {data} aside and repeat");
+                return Err(failure.hint(hint));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    // They know what the lost leaves had.
+    let mut parties = dev::start_parties(folder)?;
+    answers.ask_parties(&client, PATIENCE).await;
+    dev::stop(&mut parties).await;
+    let rosters = [client.rosters().roster().clone()];
+    let collected = backup.collect(answers, &rosters, &Known::default())?;
+    if collected.lost.0 > 0 {
+        note(&format!("{} leaves are lost", collected.lost));
+    }
+    let (state, mut findings) = backup.into_kept()?;
+    let changes = Changes::with_reason("restored from a backup");
+    let draft = draft(&state, &findings, &changes, &[], None)?;
+    check(state, &draft)?;
+    let act = Envelope::seal(draft.scope, &root, &draft.act);
+    // If all nodes are lost again before the next backup, this is the only copy of the act.
+    findings.add_act(act.clone());
+    findings.store(&backup_folder)?;
+    act.open()
+        .map_err(|why| Failure::new(ExitCode::Error, why.to_string()))
+}

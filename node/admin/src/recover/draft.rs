@@ -1,0 +1,676 @@
+//! `redlatch recover draft`: the act of the root that begins a new history after a backup.
+//!
+//! The act keeps the rules and parties that were in force last, also those that a lost act of the root has changed. It
+//! can replace more of them: nodes whose keys are lost, and everything that `redlatch root draft` can.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::answer::DraftedAct;
+use redlatch_client::client::random;
+use redlatch_client::in_force::InForce;
+use redlatch_client::snapshot::folder::{Lock, lock_saved};
+use redlatch_journal::State;
+use redlatch_journal::authority::Governance;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{Access, FileError};
+use redlatch_model::view;
+use redlatch_terminal::Done;
+use redlatch_terminal::output::{self, Format, note};
+use redlatch_tiles::TileFolder;
+use redlatch_types::limits::VOTERS_MIN;
+use redlatch_types::records::{
+    ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat,
+};
+use redlatch_types::{
+    Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId,
+};
+
+use super::collect::{Backup, collected};
+use super::findings::FindingsV1;
+use crate::node::record;
+use crate::root::draft::{Changes, Draft, usage};
+
+#[derive(Args)]
+pub struct DraftArguments {
+    /// Folder with the backup, after `redlatch recover collect`.
+    folder: PathBuf,
+    /// File for the draft; `-` is standard output.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    /// A node whose keys are lost, and the record of the node that replaces it, as printed by `redlatch node describe`;
+    /// may be repeated.
+    #[arg(long = "node", value_name = "NAME=FILE", value_parser = replaced_node)]
+    nodes: Vec<ReplacedNode>,
+    /// Number of the new history. Default: the next one. Choose a higher one if a host was already restored with
+    /// another act.
+    #[arg(long, value_name = "NUMBER")]
+    history: Option<u64>,
+    #[command(flatten)]
+    changes: Changes,
+}
+
+/// A value of `--node`.
+#[derive(Clone, Debug, PartialEq)]
+struct ReplacedNode {
+    name: String,
+    record: PathBuf,
+}
+
+fn replaced_node(text: &str) -> Result<ReplacedNode, String> {
+    let parts = text.split_once('=');
+    let (name, record) = parts.ok_or("expected NAME=FILE")?;
+    Ok(ReplacedNode {
+        name: name.to_owned(),
+        record: record.into(),
+    })
+}
+
+pub(super) fn run(arguments: &DraftArguments, format: Format) -> Done {
+    let out = output::destination(&arguments.out)?;
+    // Check every input first, because deciding the leaves again takes long.
+    let _lock = lock_saved(&arguments.folder, Lock::Read, &output::reporter())?;
+    collected(&TileFolder::new(&arguments.folder))?;
+    if out.file().is_some_and(std::path::Path::exists) {
+        let path = arguments.out.clone();
+        return Err(FileError::Exists { path }.into());
+    }
+    let mut replaced = Vec::new();
+    for node in &arguments.nodes {
+        replaced.push((node.name.as_str(), record::read(&node.record)?));
+    }
+    let (state, findings) = Backup::read(&arguments.folder)?.into_kept()?;
+    let history = arguments.history;
+    let draft = draft(&state, &findings, &arguments.changes, &replaced, history)?;
+    check(state, &draft)?;
+    out.create(draft.text().as_bytes(), Access::Public)?;
+    let answer = DraftedAct {
+        act: draft.act.number.into(),
+        file: arguments.out.display().to_string(),
+    };
+    output::print(format, &answer, |answer| {
+        output::lines(&[
+            ("act", answer.act.to_string()),
+            ("draft", answer.file.clone()),
+        ])
+    })?;
+    if !findings.silent.is_empty() {
+        note(&format!(
+            "these parties did not say what they know: {}. If you can start one of them, run redlatch recover collect \
+             again before the root signs",
+            findings.silent.join(", ")
+        ));
+    }
+    note("next, on the machine with the root key: redlatch root sign DRAFT --key KEY --out ACT");
+    Ok(0)
+}
+
+/// Builds the act that begins the next history after the leaves of `state`.
+///
+/// # Errors
+/// [`Failure`] if a change cannot be made, if a lost act of the root does not follow, or if the last key of a person is
+/// unknown.
+pub(super) fn draft(
+    state: &State,
+    findings: &FindingsV1,
+    changes: &Changes,
+    nodes: &[(&str, RosterNode)],
+    history: Option<u64>,
+) -> Result<Draft, Failure> {
+    let kept = governance(state)?;
+    let acts = earlier_acts(state, findings)?;
+    let answer = view::in_force(&state.authority).ok_or_else(no_genesis)?;
+    let mut in_force = InForce::read(&answer)?;
+    let mut persons = None;
+    let lost = acts.iter().map(Signed::record);
+    for act in lost.filter(|act| act.number > kept.root_acts) {
+        in_force.kernel = act.kernel.clone();
+        in_force.roster = act.roster.clone();
+        persons = merged(persons, act.persons_optional.clone());
+    }
+    let persons = persons.map(|it| without_ended(it, kept, findings));
+    let persons = persons.transpose()?;
+    // The leaves that removed a node or a verifier may be lost. Its keys must not return.
+    let last_roster = findings.roster.as_ref();
+    let is_later = |it: &&RosterV1| it.roster_epoch > in_force.roster.roster_epoch;
+    if let Some(last) = last_roster.filter(is_later) {
+        in_force.roster.nodes.clone_from(&last.nodes);
+        in_force.roster.verifiers.clone_from(&last.verifiers);
+    }
+    for (name, node) in nodes {
+        replace_node(&mut in_force.roster, name, node)?;
+    }
+    restore_votes(&mut in_force.roster);
+    let sentinel = in_force.roster.sentinel.key;
+    let last = last_number(findings)?;
+    // The act follows from every roster and act that a party may know.
+    in_force.root_acts = last;
+    in_force.roster.roster_epoch = RosterEpoch(last);
+    let mut act = changes.for_recovery(&in_force, state.authority.clock.state_time)?;
+    act.persons_optional = merged(persons, act.persons_optional);
+    if let Some(persons) = &mut act.persons_optional {
+        let revoked = &findings.revoked_keys;
+        persons
+            .human_keys
+            .retain(|key| !revoked.contains(&key.id()));
+    }
+    let sentinel_after = act.roster.sentinel.key;
+    // A lost act may have replaced the sentinel already.
+    let old_sentinel = match sentinel_after == sentinel {
+        true => kept.roster.sentinel.key,
+        false => sentinel,
+    };
+    act.old_outbox_root_optional = (sentinel_after != kept.roster.sentinel.key)
+        .then(|| outbox(state, kept, findings, &old_sentinel).1);
+    let mut recovery = recovery(kept, findings, &acts, last);
+    recovery.history = history.unwrap_or(recovery.history);
+    (recovery.outbox_epoch, recovery.outbox_root) = outbox(state, kept, findings, &sentinel_after);
+    act.recovery_optional = Some(recovery);
+    let scope = Scope {
+        organism_epoch: last,
+        ..kept.scope()
+    };
+    Ok(Draft { scope, act })
+}
+
+/// The acts of the root that the backup lacks, in order. Readers need those that survivors have too: their proofs are
+/// lost.
+///
+/// # Errors
+/// [`Failure`] if one is missing between them, or if the root did not sign one.
+pub(super) fn earlier_acts(
+    state: &State,
+    findings: &FindingsV1,
+) -> Result<Vec<Signed<RootActV1>>, Failure> {
+    let kept = governance(state)?;
+    let acts = findings.signed_acts();
+    let recovery = recovery(kept, findings, &acts, last_number(findings)?);
+    kept.root_in_force().before(&recovery).map_err(|why| {
+        let text = format!("the acts of the root do not follow the kept leaves: {why}");
+        Failure::new(ExitCode::Refused, text).hint(
+            "name every act after the backup with --act, and only those that were submitted to the nodes",
+        )
+    })?;
+    Ok(acts)
+}
+
+/// The key of the last sentinel. Only the root replaces it. `acts` are those that the backup lacks.
+///
+/// # Errors
+/// [`Failure`] if the backup has no genesis.
+pub(super) fn last_sentinel(
+    state: &State,
+    acts: &[Signed<RootActV1>],
+) -> Result<PublicKey, Failure> {
+    let kept = &governance(state)?.roster;
+    let last = acts.last().map_or(kept, |act| &act.record().roster);
+    Ok(last.sentinel.key)
+}
+
+/// How the journal goes on after the kept leaves, with a new outbox of the sentinel.
+fn recovery(
+    kept: &Governance,
+    findings: &FindingsV1,
+    acts: &[Signed<RootActV1>],
+    last_number: u64,
+) -> RecoveryV1 {
+    // A subject with the same key needs no change. An earlier run may have noted a key that the kept leaves have
+    // replaced since.
+    let changes_something = |subject: &&ClientIdentityV1| {
+        let known = kept.enrolled(&subject.subject_id);
+        known.is_some_and(|known| {
+            let has_new_key =
+                subject.public_key != known.public_key && subject.created_at >= known.created_at;
+            subject.revoked_at_optional.is_some() || has_new_key
+        })
+    };
+    let subjects = findings.subjects.iter().filter(changes_something);
+    let last_act = acts.last().map_or(0, |act| act.record().number);
+    RecoveryV1 {
+        history: kept.history.saturating_add(1),
+        kept: findings.kept,
+        last_seen: findings.last_seen,
+        last_number,
+        outbox_epoch: OutboxEpoch(0),
+        outbox_root: Digest::ZERO,
+        root_acts: last_act.max(kept.root_acts),
+        earlier_acts: acts.iter().map(|act| act.envelope().clone()).collect(),
+        subjects: subjects.cloned().collect(),
+        revoked_keys: findings.revoked_keys.clone(),
+    }
+}
+
+/// The last known entry of the outbox that belongs to this sentinel, and the root after it.
+fn outbox(
+    state: &State,
+    kept: &Governance,
+    findings: &FindingsV1,
+    sentinel: &PublicKey,
+) -> (OutboxEpoch, Digest) {
+    let journal = &state.authority.outbox;
+    let latched = (journal.number, journal.root.unwrap_or(Digest::ZERO));
+    let latched = Some(latched).filter(|_| kept.roster.sentinel.key == *sentinel);
+    let last = latched.max(findings.outboxes.get(sentinel).copied());
+    last.unwrap_or((OutboxEpoch(0), Digest::ZERO))
+}
+
+/// The persons of lost acts, without those who were revoked later. If a person got a new key later, that key counts.
+///
+/// # Errors
+/// [`Failure`] if it is unknown which key of a person is the last one.
+fn without_ended(
+    mut persons: ReplacedPersonsV1,
+    kept: &Governance,
+    findings: &FindingsV1,
+) -> Result<ReplacedPersonsV1, Failure> {
+    let is_revoked = |name: &SubjectId| {
+        let mut changed = findings.subjects.iter();
+        changed.any(|it| it.subject_id == *name && it.revoked_at_optional.is_some())
+    };
+    persons.subjects.retain(|it| !is_revoked(&it.subject_id));
+    persons.human_keys.retain(|it| !is_revoked(&it.subject_id));
+    for person in &mut persons.subjects {
+        if let Some(later) = later_record(person, kept, findings)? {
+            *person = later.clone();
+        }
+    }
+    // The recovery itself repeats the change of a subject that the kept leaves have.
+    let is_repeated = |it: &ClientIdentityV1| {
+        kept.enrolled(&it.subject_id).is_some() && findings.subjects.contains(it)
+    };
+    persons.subjects.retain(|it| !is_repeated(it));
+    Ok(persons)
+}
+
+/// The record that has replaced the one of a lost act. A record of the act has the time of its draft, and the nodes may
+/// have accepted the act much later. So a key that was changed after the draft can be older than the act.
+///
+/// # Errors
+/// [`Failure`] if it is unknown which of two keys is the last one.
+fn later_record<'a>(
+    person: &ClientIdentityV1,
+    kept: &Governance,
+    findings: &'a FindingsV1,
+) -> Result<Option<&'a ClientIdentityV1>, Failure> {
+    let name = &person.subject_id;
+    let mut changed = findings.subjects.iter();
+    let Some(changed) = changed.find(|it| it.subject_id == *name) else {
+        return Ok(None);
+    };
+    // The lost act is later than all kept leaves.
+    let is_kept = kept.subjects.get(name).is_some_and(|known| {
+        known.created_at > changed.created_at || known.public_key == changed.public_key
+    });
+    if is_kept || changed.created_at < person.created_at {
+        return Ok(None);
+    }
+    let (key, key_of_act) = (changed.public_key, person.public_key);
+    match findings.last_keys.get(name) {
+        _ if key == key_of_act => Ok(Some(changed)),
+        Some(last) if *last == key => Ok(Some(changed)),
+        Some(last) if *last == key_of_act => Ok(None),
+        _ => {
+            let text = format!(
+                "the last key of {name} is unknown: a receipt shows {key}, and an act of the root {key_of_act}"
+            );
+            Err(Failure::new(ExitCode::Refused, text).hint(format!(
+                "find out which came later, and name it: redlatch recover collect BACKUP --last-key {name}=HEX"
+            )))
+        }
+    }
+}
+
+/// The persons after two acts, of which the later one revokes all earlier approval keys.
+fn merged(
+    earlier: Option<ReplacedPersonsV1>,
+    later: Option<ReplacedPersonsV1>,
+) -> Option<ReplacedPersonsV1> {
+    match (earlier, later) {
+        (Some(earlier), Some(mut later)) => {
+            let is_new = |it: &ClientIdentityV1| {
+                let mut subjects = later.subjects.iter();
+                subjects.all(|subject| subject.subject_id != it.subject_id)
+            };
+            let subjects: Vec<_> = earlier.subjects.into_iter().filter(is_new).collect();
+            later.subjects.extend(subjects);
+            Some(later)
+        }
+        (earlier, later) => later.or(earlier),
+    }
+}
+
+/// Replaces the keys, the name and the number of a node. Its seat stays.
+fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<(), Failure> {
+    let position = roster.nodes.iter().position(|it| it.name.as_str() == name);
+    let Some(position) = position else {
+        return Err(usage(format!("no node of the roster is named {name}")));
+    };
+    let replaced = roster.nodes.remove(position);
+    let mut others = roster.nodes.iter();
+    if others.any(|it| it.node_id == node.node_id || it.name == node.name) {
+        let text = format!("another node is named {} or has its number", node.name);
+        return Err(usage(text).hint("give the new node a name and a number that no node has"));
+    }
+    roster.nodes.push(RosterNode {
+        seat: replaced.seat,
+        ..node.clone()
+    });
+    roster.nodes.sort_by_key(|it| it.node_id);
+    Ok(())
+}
+
+/// Gives learners a vote until there are enough voters. A node that has lost its disk has no vote until its promotion,
+/// which a lost majority cannot decide. All nodes begin the new history with equal stores.
+fn restore_votes(roster: &mut RosterV1) {
+    let missing = VOTERS_MIN.saturating_sub(roster.voters().count());
+    let nodes = roster.nodes.iter_mut();
+    let learners = nodes.filter(|it| it.seat == Seat::Learner);
+    for node in learners.take(missing) {
+        node.seat = Seat::Voter;
+    }
+}
+
+/// Checks an act as the nodes will. The root has not signed it yet, so a key of this check takes the root's place.
+///
+/// # Errors
+/// [`Failure`] with the reason for which the nodes would refuse it.
+pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
+    let key = SigningKey::from_seed(random().0);
+    let mut act = draft.act.clone();
+    if let (Some(kept), Some(recovery)) =
+        (&mut state.authority.governance, &mut act.recovery_optional)
+    {
+        kept.kernel.pinned_external_root_key = key.public_key();
+        act.previous_kernel_digest = kept.kernel.digest();
+        recovery.earlier_acts.clear();
+        recovery.root_acts = kept.root_acts;
+    }
+    let signed = Envelope::seal(draft.scope, &key, &act).open::<RootActV1>();
+    let signed = signed.map_err(|why| Failure::new(ExitCode::Error, why.to_string()))?;
+    state.begin_history(&signed).map(drop).map_err(|refusal| {
+        let text = format!("the nodes would refuse this act: {refusal}");
+        Failure::new(ExitCode::Refused, text).hint(refusal.hint())
+    })
+}
+
+fn last_number(findings: &FindingsV1) -> Result<u64, Failure> {
+    findings.last_number().ok_or_else(|| {
+        let text = format!(
+            "a party knows the number {}, which leaves no room",
+            findings.highest
+        );
+        Failure::new(ExitCode::Error, text).hint(
+            "no journal reaches it: find out which party reports it, and leave that party out",
+        )
+    })
+}
+
+fn governance(state: &State) -> Result<&Governance, Failure> {
+    state.authority.governance.as_ref().ok_or_else(no_genesis)
+}
+
+fn no_genesis() -> Failure {
+    Failure::new(ExitCode::Error, "the backup has no genesis").hint("use another backup")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use redlatch_journal::EntryId;
+    use redlatch_journal::summary::root_act;
+    use redlatch_link::{keys, setup};
+    use redlatch_types::command::RawCommand;
+    use redlatch_types::records::HumanKeyV1;
+    use redlatch_types::{Canonical, NodeId};
+
+    use super::*;
+    use crate::found::init;
+    use redlatch_terminal::screen;
+
+    /// The state of a new organism in `folder`, the key of its root, and findings without a loss.
+    fn new_organism(folder: &Path) -> (State, SigningKey, FindingsV1) {
+        let organism = folder.join("organism");
+        init::make_for_tests(&organism);
+        let genesis = setup::read_genesis(&organism.join("genesis.cbor")).expect("signed");
+        let command = RawCommand::Bootstrap(genesis.envelope().clone()).to_canonical();
+        let mut state = State::new();
+        state.apply(EntryId::default(), &[command]);
+        let root = keys::load_key(&organism.join("authority/root.key")).expect("a key");
+        let mut findings = FindingsV1::new(0, state.kept());
+        findings.highest = state.highest_number();
+        (state, root, findings)
+    }
+
+    fn begin(state: &State, draft: &Draft, root: &SigningKey) -> Governance {
+        let mut state = state.clone();
+        check(state.clone(), draft).expect("sound");
+        let signed = Envelope::seal(draft.scope, root, &draft.act);
+        let signed = signed.open().expect("signed");
+        state.begin_history(&signed).expect("the act must follow");
+        state.authority.governance.expect("a governance")
+    }
+
+    fn subject(state: &State, name: &str) -> ClientIdentityV1 {
+        let governance = governance(state).expect("a genesis");
+        governance.subjects[&name.parse().expect("a name")].clone()
+    }
+
+    #[test]
+    fn the_drafted_act_begins_a_history_and_repeats_revocations() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (state, root, mut findings) = new_organism(folder.path());
+        findings.last_seen.size += 7;
+        findings.add_subject(ClientIdentityV1 {
+            revoked_at_optional: Some(1),
+            ..subject(&state, "agent")
+        });
+        let changes = Changes::with_reason("n2 and n3 burnt");
+        let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
+        let after = begin(&state, &draft, &root);
+        assert_eq!((after.history, after.root_acts), (1, 1_000_001));
+        assert!(after.enrolled(&"agent".parse().expect("a name")).is_none());
+
+        let shown = screen::root_act(&root_act(&draft.act), &draft.act, "key");
+        let shown = shown.replace("\n  > ", " ");
+        for term in [
+            "new history of the journal: 1",
+            "leaves that are lost: 7",
+            "revoked: agent",
+            "every node host must be restored with this act",
+        ] {
+            assert!(shown.contains(term), "no {term:?} in {shown}");
+        }
+    }
+
+    #[test]
+    fn a_lost_act_of_the_root_stays_in_force() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (state, root, mut findings) = new_organism(folder.path());
+        let new_root = SigningKey::from_seed([7; 32]);
+        let governance = governance(&state).expect("a genesis");
+        let rules = view::in_force(&state.authority).expect("a genesis");
+        let rules = InForce::read(&rules).expect("the rules");
+        let lost = Changes::with_reason("a new root").for_recovery(&rules, 0);
+        let mut lost = lost.expect("an act");
+        lost.kernel.pinned_external_root_key = new_root.public_key();
+        findings.add_act(Envelope::seal(governance.scope(), &root, &lost));
+        let changes = Changes::with_reason("the nodes burnt");
+        let draft = draft(&state, &findings, &changes, &[], Some(4)).expect("sound");
+        let after = begin(&state, &draft, &new_root);
+        assert_eq!(after.history, 4);
+        assert_eq!(after.kernel.pinned_external_root_key, new_root.public_key());
+
+        // An act that was not named is missing.
+        lost.number = 3;
+        findings.acts = vec![Envelope::seal(governance.scope(), &root, &lost)];
+        let refused = earlier_acts(&state, &findings).expect_err("act 1 is missing");
+        assert_eq!(refused.code, ExitCode::Refused);
+    }
+
+    #[test]
+    fn a_key_that_the_kept_leaves_have_replaced_does_not_return() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (state, _, mut findings) = new_organism(folder.path());
+        let current = subject(&state, "agent");
+        let with_key = |key, created_at| ClientIdentityV1 {
+            public_key: PublicKey([key; 32]),
+            created_at,
+            ..current.clone()
+        };
+        let repeated = |findings: &FindingsV1| {
+            let changes = Changes::with_reason("the nodes burnt");
+            let draft = draft(&state, findings, &changes, &[], None).expect("sound");
+            draft.act.recovery_optional.expect("a recovery").subjects
+        };
+        findings.add_subject(with_key(1, current.created_at - 1));
+        assert!(repeated(&findings).is_empty(), "the kept key is newer");
+        let later = with_key(2, current.created_at + 1);
+        findings.add_subject(later.clone());
+        assert_eq!(repeated(&findings), [later]);
+    }
+
+    #[test]
+    fn persons_of_a_lost_act_stay_revoked() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (state, root, mut findings) = new_organism(folder.path());
+        let governance = governance(&state).expect("a genesis");
+        let rules = view::in_force(&state.authority).expect("a genesis");
+        let rules = InForce::read(&rules).expect("the rules");
+        let person = |name: &str, key, created_at| ClientIdentityV1 {
+            subject_id: name.parse().expect("a name"),
+            public_key: PublicKey([key; 32]),
+            created_at,
+            ..subject(&state, "agent")
+        };
+        let stored = governance.human_keys.values().next().expect("a key");
+        let approval_key = |name: &str| HumanKeyV1 {
+            subject_id: name.parse().expect("a name"),
+            ..stored.key.clone()
+        };
+        let lost = Changes::with_reason("new persons").for_recovery(&rules, 0);
+        let mut lost = lost.expect("an act");
+        lost.persons_optional = Some(ReplacedPersonsV1 {
+            subjects: vec![
+                person("stays", 1, 10),
+                person("leaves", 2, 10),
+                person("rotates", 3, 10),
+            ],
+            human_keys: vec![approval_key("stays"), approval_key("leaves")],
+        });
+        findings.add_act(Envelope::seal(governance.scope(), &root, &lost));
+        findings.add_subject(ClientIdentityV1 {
+            revoked_at_optional: Some(20),
+            ..person("leaves", 2, 10)
+        });
+        findings.add_subject(person("rotates", 4, 20));
+        let changes = Changes::with_reason("the nodes burnt");
+        let drafted = |findings: &FindingsV1| {
+            let draft = draft(&state, findings, &changes, &[], None)?;
+            Ok::<_, Failure>(draft.act.persons_optional.expect("persons"))
+        };
+        // The act may have come before or after the key that a receipt shows.
+        let refused = drafted(&findings).expect_err("the last key is unknown");
+        assert_eq!(refused.code, ExitCode::Refused);
+        let hint = refused.hint.expect("a hint");
+        assert!(hint.contains("--last-key rotates="), "{hint}");
+        let name: SubjectId = "rotates".parse().expect("a name");
+        for last in [person("rotates", 4, 20), person("rotates", 3, 10)] {
+            findings.last_keys.insert(name.clone(), last.public_key);
+            let persons = drafted(&findings).expect("sound");
+            assert_eq!(persons.subjects, [person("stays", 1, 10), last]);
+            assert_eq!(persons.human_keys, [approval_key("stays")]);
+        }
+    }
+
+    #[test]
+    fn a_new_node_takes_the_seat_of_a_lost_one() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (state, root, findings) = new_organism(folder.path());
+        let key = |seed| SigningKey::from_seed([seed; 32]).public_key();
+        let nodes = &governance(&state).expect("a genesis").roster.nodes;
+        let new = RosterNode {
+            node_id: NodeId(4),
+            name: "n4".parse().expect("a name"),
+            log_key: key(1),
+            cosigner_key: key(2),
+            record_key: key(3),
+            ..nodes[0].clone()
+        };
+        let changes = Changes::with_reason("n2 burnt");
+        let replaced = [("n2", new.clone())];
+        let draft = draft(&state, &findings, &changes, &replaced, None).expect("sound");
+        let after = begin(&state, &draft, &root);
+        let names: Vec<&str> = after
+            .roster
+            .nodes
+            .iter()
+            .map(|it| it.name.as_str())
+            .collect();
+        assert_eq!(names, ["n1", "n3", "n4"]);
+        let mut roster = after.roster;
+        assert!(replace_node(&mut roster, "n2", &new).is_err(), "n2 is gone");
+        assert!(
+            replace_node(&mut roster, "n1", &new).is_err(),
+            "n4 has a seat"
+        );
+    }
+
+    #[test]
+    fn a_node_that_has_lost_its_disk_votes_again() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (mut state, root, findings) = new_organism(folder.path());
+        let kept = state.authority.governance.as_mut().expect("a genesis");
+        kept.roster.nodes[2].seat = Seat::Learner;
+        let changes = Changes::with_reason("n2 burnt before n3 was promoted");
+        let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
+        let after = begin(&state, &draft, &root);
+        assert_eq!(after.roster.voters().count(), 3);
+    }
+
+    #[test]
+    fn a_new_sentinel_begins_a_new_outbox() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (state, _, mut findings) = new_organism(folder.path());
+        let kept = governance(&state).expect("a genesis");
+        let sentinel = kept.roster.sentinel.key;
+        assert_eq!(outbox(&state, kept, &findings, &sentinel).0, OutboxEpoch(0));
+        findings.add_outbox(sentinel, (OutboxEpoch(5), Digest([5; 32])));
+        let last = outbox(&state, kept, &findings, &sentinel);
+        assert_eq!(last, (OutboxEpoch(5), Digest([5; 32])));
+    }
+
+    #[test]
+    fn the_successor_of_a_sentinel_does_not_get_its_outbox() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (state, root, mut findings) = new_organism(folder.path());
+        let kept = governance(&state).expect("a genesis");
+        let rules = view::in_force(&state.authority).expect("a genesis");
+        let rules = InForce::read(&rules).expect("the rules");
+        let (old, new) = (
+            kept.roster.sentinel.key,
+            SigningKey::from_seed([7; 32]).public_key(),
+        );
+        let old_end = (OutboxEpoch(41), Digest([4; 32]));
+        let lost = Changes::with_reason("a new sentinel").for_recovery(&rules, 0);
+        let mut lost = lost.expect("an act");
+        lost.roster.sentinel.key = new;
+        lost.kernel.sentinel_identity_binary_policy_digest = lost.roster.sentinel.pin_digest();
+        lost.old_outbox_root_optional = Some(old_end.1);
+        findings.add_act(Envelope::seal(kept.scope(), &root, &lost));
+        findings.add_outbox(old, old_end);
+        let drafted = |findings: &FindingsV1| {
+            let changes = Changes::with_reason("the nodes burnt");
+            let draft = draft(&state, findings, &changes, &[], None).expect("sound");
+            check(state.clone(), &draft).expect("sound");
+            assert_eq!(draft.act.old_outbox_root_optional, Some(old_end.1));
+            let recovery = draft.act.recovery_optional.expect("a recovery");
+            (recovery.outbox_epoch, recovery.outbox_root)
+        };
+        assert_eq!(drafted(&findings), (OutboxEpoch(0), Digest::ZERO));
+        let new_end = (OutboxEpoch(3), Digest([3; 32]));
+        findings.add_outbox(new, new_end);
+        assert_eq!(drafted(&findings), new_end);
+    }
+}

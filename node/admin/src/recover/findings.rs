@@ -1,0 +1,318 @@
+//! What is known about a lost journal: the file `recovery/findings` in the folder of a backup.
+//!
+//! Each run of `recover collect` adds to it, so that several hosts can be asked one after the other. `recover draft`
+//! makes the act of the root from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use minicbor::{Decode, Encode};
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_tiles::TileFolder;
+use redlatch_types::records::{ClientIdentityV1, JournalHeadV1, RootActV1, RosterV1};
+use redlatch_types::{
+    Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, Signed, SubjectId,
+};
+
+/// The file, in the folder of a backup. Beside it are the leaves of survivors.
+const FILE: &str = "recovery/findings";
+
+/// The least number after which a new history continues. Half of the numbers are for leaves that no party has reported.
+/// A verifier that knows of more refuses the act for ever.
+const LAST_NUMBER_MIN: u64 = 1_000_000;
+
+/// What the survivors and people know about a journal that its nodes have lost.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub(crate) struct FindingsV1 {
+    /// The leaves that the new history will keep: those of the backup, and then those of survivors.
+    #[n(0)]
+    pub(crate) kept: JournalHeadV1,
+    /// The last head that any party knows.
+    #[n(1)]
+    pub(crate) last_seen: JournalHeadV1,
+    /// The highest number that any party knows.
+    #[n(2)]
+    pub(crate) highest: u64,
+    /// The last RED of each sentinel that has answered, and the outbox root after it, by the sentinel's key. A new
+    /// sentinel begins a new outbox.
+    #[n(3)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub(crate) outboxes: BTreeMap<PublicKey, (OutboxEpoch, Digest)>,
+    /// Acts of the root that the backup lacks, with the recoveries after it. Survivors may have the leaves of some.
+    #[n(4)]
+    pub(crate) acts: Vec<Envelope>,
+    /// Subjects that were revoked or got a new key, and that the kept leaves may still have as before.
+    #[n(5)]
+    pub(crate) subjects: Vec<ClientIdentityV1>,
+    /// Approval keys that were revoked.
+    #[n(6)]
+    pub(crate) revoked_keys: Vec<HumanKeyId>,
+    /// Parties that did not answer.
+    #[n(7)]
+    pub(crate) silent: Vec<String>,
+    /// The history that was lost, in which the kept leaves end.
+    #[n(8)]
+    pub(crate) history: u64,
+    /// Number of leaves that were certainly committed. The kept leaves after them come from the end of a log.
+    #[n(9)]
+    pub(crate) committed: u64,
+    /// Term and index of the last entry in that log.
+    #[n(10)]
+    pub(crate) log_end: Option<(u64, u64)>,
+    /// The last roster that is proven, also if its leaf is lost. `None` if no run has seen one.
+    #[n(11)]
+    pub(crate) roster: Option<RosterV1>,
+    /// The last client keys of persons, where people had to say which key it is.
+    #[n(12)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub(crate) last_keys: BTreeMap<SubjectId, PublicKey>,
+}
+
+impl FindingsV1 {
+    /// Findings about a journal of which nothing but these leaves is known.
+    pub(super) fn new(history: u64, kept: JournalHeadV1) -> FindingsV1 {
+        FindingsV1 {
+            kept,
+            last_seen: kept,
+            highest: 0,
+            outboxes: BTreeMap::new(),
+            acts: Vec::new(),
+            subjects: Vec::new(),
+            revoked_keys: Vec::new(),
+            silent: Vec::new(),
+            history,
+            committed: kept.size,
+            log_end: None,
+            roster: None,
+            last_keys: BTreeMap::new(),
+        }
+    }
+
+    /// Reads the findings of earlier runs. `None` if there are none.
+    ///
+    /// # Errors
+    /// [`Failure`] if the file is damaged.
+    pub(super) fn read(folder: &TileFolder) -> Result<Option<FindingsV1>, Failure> {
+        let path = path(folder);
+        let Some(bytes) = file::read_if_exists(&path)? else {
+            return Ok(None);
+        };
+        let findings = FindingsV1::from_canonical(&bytes).map_err(|error| {
+            let text = format!("{} is damaged: {error}", path.display());
+            Failure::new(ExitCode::Error, text)
+                .hint("move it away, and run redlatch recover collect again with all its options")
+        })?;
+        Ok(Some(findings))
+    }
+
+    /// Writes the findings. The leaves of the survivors must already be in the folder.
+    ///
+    /// # Errors
+    /// [`Failure`] if the file cannot be written.
+    pub(super) fn store(&self, folder: &TileFolder) -> Result<(), Failure> {
+        Ok(file::replace_file(
+            &path(folder),
+            &self.to_canonical(),
+            Access::Public,
+        )?)
+    }
+
+    /// Goes on in the history in which the kept leaves end. The last head of an earlier one says nothing about it.
+    pub(super) fn enter_history(&mut self, history: u64) {
+        if self.history != history {
+            self.history = history;
+            self.last_seen = self.kept;
+        }
+    }
+
+    /// Number of signed leaves that no party has any more.
+    pub(crate) fn lost(&self) -> u64 {
+        self.last_seen.size.saturating_sub(self.kept.size)
+    }
+
+    /// A number that the lost journal has never reached: the next power of ten above twice the highest one that it can
+    /// have issued. No leaf raises a number by more than one. The margin covers unreported leaves.
+    pub(super) fn last_number(&self) -> Option<u64> {
+        let reached = self.highest.checked_add(self.lost())?.checked_mul(2)?;
+        let mut number = LAST_NUMBER_MIN;
+        while number <= reached {
+            number = number.checked_mul(10)?;
+        }
+        Some(number)
+    }
+
+    /// Adds a subject that was revoked or got a new key. A revocation is final. Of two keys, the newer one counts.
+    pub(super) fn add_subject(&mut self, subject: ClientIdentityV1) {
+        let order = |it: &ClientIdentityV1| (it.revoked_at_optional.is_some(), it.created_at);
+        let mut known = self.subjects.iter_mut();
+        match known.find(|it| it.subject_id == subject.subject_id) {
+            Some(known) if order(known) < order(&subject) => *known = subject,
+            Some(_) => {}
+            None => self.subjects.push(subject),
+        }
+    }
+
+    /// Adds an approval key that was revoked.
+    pub(super) fn add_revoked_key(&mut self, key: HumanKeyId) {
+        if !self.revoked_keys.contains(&key) {
+            self.revoked_keys.push(key);
+        }
+    }
+
+    /// Adds the end of a sentinel's outbox. Of two, the later one counts.
+    pub(super) fn add_outbox(&mut self, sentinel: PublicKey, end: (OutboxEpoch, Digest)) {
+        let known = self.outboxes.entry(sentinel).or_insert(end);
+        *known = end.max(*known);
+    }
+
+    /// Adds a proven roster. Of two, the later one counts.
+    pub(super) fn add_roster(&mut self, roster: &RosterV1) {
+        let known = self.roster.as_ref().map(|it| it.roster_epoch);
+        if known < Some(roster.roster_epoch) {
+            self.roster = Some(roster.clone());
+        }
+    }
+
+    /// Adds an act of the root. A recovery also brings the acts that it names.
+    pub(super) fn add_act(&mut self, act: Envelope) {
+        if self.acts.contains(&act) {
+            return;
+        }
+        let signed = act.open::<RootActV1>().ok();
+        let recovery = signed.and_then(|it| it.record().recovery_optional.clone());
+        for earlier in recovery.map(|it| it.earlier_acts).unwrap_or_default() {
+            self.add_act(earlier);
+        }
+        self.acts.push(act);
+    }
+
+    /// The acts of the root, in their order.
+    pub(super) fn signed_acts(&self) -> Vec<Signed<RootActV1>> {
+        let acts = self.acts.iter();
+        let acts = acts.filter_map(|act| act.open::<RootActV1>().ok());
+        let mut acts: Vec<Signed<RootActV1>> = acts.collect();
+        acts.sort_by_key(|act| act.record().number);
+        acts
+    }
+
+    /// Forgets the acts up to this number, because the backup has them.
+    pub(super) fn forget_acts(&mut self, last: u64) {
+        let number = |act: &Envelope| act.open::<RootActV1>().map(|it| it.record().number);
+        self.acts
+            .retain(|act| number(act).is_ok_and(|number| number > last));
+    }
+
+    /// Notes which parties have answered now, and which have not.
+    pub(super) fn note_answers(&mut self, answered: &[String], silent: &[String]) {
+        let earlier = std::mem::take(&mut self.silent);
+        let silent: BTreeSet<String> = earlier.into_iter().chain(silent.iter().cloned()).collect();
+        let is_silent = |it: &String| !answered.contains(it);
+        self.silent = silent.into_iter().filter(is_silent).collect();
+    }
+}
+
+/// Checks that findings can be stored in a backup. Creates their folder.
+///
+/// # Errors
+/// [`Failure`] if the backup is read-only.
+pub(super) fn check_writable(folder: &TileFolder) -> Result<(), Failure> {
+    let place = path(folder).with_file_name("");
+    let probe = std::fs::create_dir_all(&place).and_then(|()| tempfile::tempfile_in(&place));
+    probe.map(drop).map_err(|error| {
+        let backup = folder.path().display();
+        let text = format!(
+            "a recovery stores its findings in {}, and cannot write there: {error}",
+            place.display()
+        );
+        Failure::new(ExitCode::Error, text).hint(format!(
+            "use a copy that you can write: cp -RL {backup} COPY && chmod -R u+w COPY"
+        ))
+    })
+}
+
+fn path(folder: &TileFolder) -> PathBuf {
+    folder.path().join(FILE)
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::{ActorKind, Text};
+
+    use super::*;
+
+    /// A head with `size` leaves.
+    fn head(size: u64) -> JournalHeadV1 {
+        JournalHeadV1 {
+            size,
+            root: Digest::of(&size.to_be_bytes()),
+        }
+    }
+
+    fn subject(key: u8, created_at: u64, revoked: bool) -> ClientIdentityV1 {
+        ClientIdentityV1 {
+            subject_id: "agent".parse().expect("a name"),
+            actor_kind: ActorKind::Agent,
+            public_key: PublicKey([key; 32]),
+            app_host_identity: Text::lossy("test"),
+            enrollment_evidence: Digest::ZERO,
+            scopes: Vec::new(),
+            issuer: "agent".parse().expect("a name"),
+            created_at,
+            revoked_at_optional: revoked.then_some(created_at),
+            person_optional: None,
+        }
+    }
+
+    #[test]
+    fn numbers_go_on_far_above_everything_that_was_issued() {
+        let last_number = |highest: u64, lost: u64| {
+            let mut findings = FindingsV1::new(0, head(5));
+            findings.highest = highest;
+            findings.last_seen = head(5 + lost);
+            findings.last_number()
+        };
+        assert_eq!(last_number(0, 0), Some(1_000_000));
+        assert_eq!(last_number(499_999, 0), Some(1_000_000));
+        assert_eq!(last_number(499_999, 1), Some(10_000_000));
+        assert_eq!(last_number(1_206_009, 7), Some(10_000_000));
+        assert_eq!(last_number(u64::MAX, 1), None);
+        assert_eq!(last_number(u64::MAX / 2, 0), None);
+    }
+
+    #[test]
+    fn a_revocation_is_final_and_a_newer_key_replaces_an_older_one() {
+        let mut findings = FindingsV1::new(0, head(5));
+        for next in [
+            subject(1, 10, false),
+            subject(2, 20, false),
+            subject(3, 15, false),
+        ] {
+            findings.add_subject(next);
+        }
+        assert_eq!(findings.subjects, [subject(2, 20, false)]);
+        findings.add_subject(subject(2, 5, true));
+        findings.add_subject(subject(4, 30, false));
+        assert_eq!(findings.subjects, [subject(2, 5, true)]);
+    }
+
+    #[test]
+    fn findings_of_several_runs_add_up() {
+        let place = tempfile::tempdir().expect("a folder");
+        let folder = TileFolder::new(place.path());
+        assert_eq!(FindingsV1::read(&folder), Ok(None));
+        let mut findings = FindingsV1::new(2, head(5));
+        let names =
+            |names: &[&str]| -> Vec<String> { names.iter().map(|it| (*it).to_owned()).collect() };
+        findings.note_answers(&names(&["n1"]), &names(&["n2", "v1"]));
+        findings.note_answers(&names(&["v1"]), &names(&["n3", "n2"]));
+        assert_eq!(findings.silent, names(&["n2", "n3"]));
+        findings.add_outbox(PublicKey([1; 32]), (OutboxEpoch(3), Digest::ZERO));
+        findings.log_end = Some((4, 7));
+        std::fs::create_dir(place.path().join("recovery")).expect("made");
+        findings.store(&folder).expect("written");
+        assert_eq!(FindingsV1::read(&folder), Ok(Some(findings)));
+    }
+}

@@ -1,0 +1,248 @@
+//! What people know about lost leaves: acts of the root, receipts and revocations.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_journal::State;
+use redlatch_journal::authority::Governance;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file;
+use redlatch_terminal::output::note;
+use redlatch_tiles::original_text;
+use redlatch_types::event::Event;
+use redlatch_types::policy::{Policy, RequiredSigners};
+use redlatch_types::receipt::{Receipt, Verified, verify_for};
+use redlatch_types::records::{ClientIdentityV1, ReplacedPersonsV1};
+use redlatch_types::{Canonical, HumanKeyId, PublicKey, SubjectId};
+
+use super::findings::FindingsV1;
+use crate::root;
+
+/// What people know about lost leaves.
+#[derive(Args, Default)]
+pub(crate) struct Known {
+    /// A signed act of the root that was submitted; may be repeated. So a replaced key stays replaced. Also the act of
+    /// an earlier recovery, if the nodes have run since and no later backup exists. An act that the backup has changes
+    /// nothing.
+    #[arg(long = "act", value_name = "FILE")]
+    acts: Vec<PathBuf>,
+    /// A receipt of a lost leaf; may be repeated. It proves a revocation, a new key, another roster, an act of the
+    /// root, or only how long the journal was.
+    #[arg(long = "receipt", value_name = "FILE")]
+    receipts: Vec<PathBuf>,
+    /// A subject that was revoked, or whose key must not be used any more; may be repeated.
+    #[arg(long, value_name = "NAME")]
+    revoked: Vec<SubjectId>,
+    /// An approval key that was revoked; may be repeated.
+    #[arg(long = "revoked-key", value_name = "ID")]
+    revoked_keys: Vec<HumanKeyId>,
+    /// The client key that a person had last; may be repeated. Needed if a receipt and an act of the root name
+    /// different keys, and it is unknown which came later.
+    #[arg(long = "last-key", value_name = "NAME=HEX", value_parser = last_key)]
+    last_keys: Vec<(SubjectId, PublicKey)>,
+}
+
+fn last_key(text: &str) -> Result<(SubjectId, PublicKey), String> {
+    let (name, key) = text.split_once('=').ok_or("expected NAME=HEX")?;
+    let name = name.parse().map_err(|_| "invalid name".to_owned())?;
+    let key = key.parse().map_err(|_| "invalid key".to_owned())?;
+    Ok((name, key))
+}
+
+impl Known {
+    /// Checks that the named files are acts and receipts.
+    ///
+    /// # Errors
+    /// [`Failure`] for the first file that is not.
+    pub(super) fn check_files(&self) -> Result<(), Failure> {
+        // A pipe can be read only once, so it is checked later.
+        let can_be_read_twice = |path: &&PathBuf| path.is_file() || !path.exists();
+        for path in self.acts.iter().filter(can_be_read_twice) {
+            root::read_act(path)?;
+        }
+        let mut receipts = self.receipts.iter().filter(can_be_read_twice);
+        receipts.try_for_each(|path| parse_receipt(path).map(drop))
+    }
+
+    /// Verifies the receipts. Returns their events and what they prove.
+    ///
+    /// # Errors
+    /// [`Failure`] if a file is no receipt, or if no policy accepts it.
+    pub(super) fn read_receipts(
+        &self,
+        policies: &[Policy],
+    ) -> Result<Vec<(Event, Verified)>, Failure> {
+        let read = |path: &PathBuf| read_receipt(path, policies);
+        self.receipts.iter().map(read).collect()
+    }
+
+    /// Adds the acts of the root.
+    ///
+    /// # Errors
+    /// [`Failure`] if a file is no act.
+    pub(super) fn add_acts(&self, findings: &mut FindingsV1) -> Result<(), Failure> {
+        for path in &self.acts {
+            findings.add_act(root::read_act(path)?.envelope().clone());
+        }
+        Ok(())
+    }
+
+    /// Adds what people know. `state` is the state after the leaves that are kept.
+    ///
+    /// # Errors
+    /// [`Failure`] if the backup does not have a named subject or key, or if nothing shows a named last key.
+    pub(super) fn add_to(
+        &self,
+        findings: &mut FindingsV1,
+        state: &State,
+        receipts: Vec<(Event, Verified)>,
+    ) -> Result<(), Failure> {
+        for (event, proven) in receipts {
+            match event {
+                _ if proven.index < findings.kept.size => {}
+                Event::SubjectChanged(subject) => findings.add_subject(*subject),
+                Event::HumanKeyChanged(key) if key.revoked_at_optional.is_some() => {
+                    findings.add_revoked_key(key.id());
+                }
+                Event::RootActed(_, _, act) => findings.add_act(act),
+                Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
+                    findings.add_roster(&roster);
+                }
+                lost => note(&format!("leaf {} is lost: {}", proven.index, lost.word())),
+            }
+        }
+        let Some(governance) = &state.authority.governance else {
+            return Ok(());
+        };
+        let persons = lost_persons(findings);
+        let now = state.authority.clock.state_time;
+        for name in &self.revoked {
+            findings.add_subject(revoked(governance, &persons, name, now)?);
+        }
+        for key in &self.revoked_keys {
+            let mut lost = persons.iter().flat_map(|it| &it.human_keys);
+            if !governance.human_keys.contains_key(key) && lost.all(|it| it.id() != *key) {
+                return Err(unknown("approval key", key));
+            }
+            findings.add_revoked_key(*key);
+        }
+        for (name, key) in &self.last_keys {
+            let lost = persons.iter().flat_map(|it| &it.subjects);
+            let mut shown = lost.chain(&findings.subjects);
+            if !shown.any(|it| it.subject_id == *name && it.public_key == *key) {
+                let text = format!("no receipt or act of the root shows the key {key} of {name}");
+                return Err(Failure::new(ExitCode::Usage, text)
+                    .hint("pass the receipt with --receipt, or the act with --act"));
+            }
+            findings.last_keys.insert(name.clone(), *key);
+        }
+        Ok(())
+    }
+}
+
+/// The persons of lost acts of the root. The recovery gives their keys back to them.
+fn lost_persons(findings: &FindingsV1) -> Vec<ReplacedPersonsV1> {
+    let acts = findings.signed_acts().into_iter();
+    let persons = acts.filter_map(|act| act.record().persons_optional.clone());
+    persons.collect()
+}
+
+/// Adds the subjects that verifiers remember as revoked: time and verifier by name. A revocation permits nothing, so
+/// one verifier is enough. Subjects that were enrolled after the backup are lost, and need none.
+pub(super) fn add_revocations(
+    findings: &mut FindingsV1,
+    state: &State,
+    remembered: &BTreeMap<SubjectId, (u64, String)>,
+) {
+    let Some(governance) = &state.authority.governance else {
+        return;
+    };
+    let persons = lost_persons(findings);
+    let is_kept = |name: &SubjectId| {
+        let subject = governance.subjects.get(name);
+        subject.is_some_and(|it| it.revoked_at_optional.is_some())
+    };
+    for (name, (at, verifier)) in remembered.iter().filter(|(name, _)| !is_kept(name)) {
+        // After an earlier recovery, people may have enrolled a lost name again.
+        let subject = revoked(governance, &persons, name, *at).ok();
+        if let Some(subject) = subject.filter(|it| it.created_at <= *at) {
+            note(&format!("{verifier} remembers that {name} was revoked"));
+            findings.add_subject(subject);
+        }
+    }
+}
+
+/// Adds the approval keys that verifiers remember as revoked, if the recovery would put them in force.
+pub(super) fn add_revoked_keys(
+    findings: &mut FindingsV1,
+    state: &State,
+    remembered: &BTreeMap<HumanKeyId, String>,
+) {
+    let persons = lost_persons(findings);
+    let kept = state
+        .authority
+        .governance
+        .iter()
+        .flat_map(|it| it.human_keys.values());
+    let lost = persons.iter().flat_map(|it| &it.human_keys);
+    let keys = kept.map(|it| &it.key).chain(lost);
+    for key in keys.filter(|it| it.revoked_at_optional.is_none()) {
+        let (id, person) = (key.id(), &key.subject_id);
+        if let Some(verifier) = remembered.get(&id) {
+            note(&format!(
+                "{verifier} remembers that key {id} of {person} was revoked"
+            ));
+            findings.add_revoked_key(id);
+        }
+    }
+}
+
+/// The record of a subject, revoked. `persons` are those of lost acts of the root.
+fn revoked(
+    governance: &Governance,
+    persons: &[ReplacedPersonsV1],
+    name: &SubjectId,
+    now: u64,
+) -> Result<ClientIdentityV1, Failure> {
+    let mut lost = persons.iter().flat_map(|it| &it.subjects);
+    let subject = governance.subjects.get(name);
+    let subject = subject.or_else(|| lost.find(|it| it.subject_id == *name));
+    let subject = subject.ok_or_else(|| unknown("subject", name))?;
+    Ok(ClientIdentityV1 {
+        revoked_at_optional: Some(subject.revoked_at_optional.unwrap_or(now)),
+        ..subject.clone()
+    })
+}
+
+fn unknown(what: &str, name: &dyn std::fmt::Display) -> Failure {
+    let text = format!("the backup has no {what} {name}");
+    Failure::new(ExitCode::Usage, text).hint(
+        "check the spelling. If it was enrolled after the backup, it is lost and needs no revocation",
+    )
+}
+
+fn read_receipt(path: &Path, policies: &[Policy]) -> Result<(Event, Verified), Failure> {
+    let bad = |why: &dyn std::fmt::Display| proves_nothing(path, why);
+    let receipt = parse_receipt(path)?;
+    let event = Event::from_canonical(&receipt.leaf).map_err(|why| bad(&why))?;
+    let mut last = None;
+    for policy in policies {
+        match verify_for(&receipt, policy, RequiredSigners::Nodes) {
+            Ok(proven) => return Ok((event, proven)),
+            Err(why) => last = Some(why),
+        }
+    }
+    Err(last.map_or_else(|| bad(&"no roster is known"), |why| bad(&why)))
+}
+
+fn parse_receipt(path: &Path) -> Result<Receipt, Failure> {
+    let text = original_text(&file::read_file(path)?);
+    Receipt::parse(&text).map_err(|why| proves_nothing(path, &why))
+}
+
+fn proves_nothing(path: &Path, why: &dyn std::fmt::Display) -> Failure {
+    let text = format!("{} proves nothing: {why}", path.display());
+    Failure::new(ExitCode::Usage, text).hint("leave it out, or name what you know with --revoked")
+}

@@ -1,0 +1,192 @@
+//! Tests of `collect` and `draft` together, without nodes: the journal is decided here.
+
+use std::collections::BTreeMap;
+
+use clap::Parser;
+use redlatch_client::snapshot;
+use redlatch_kit::{
+    MAIN, NO_COMMIT, ROOT, VERIFIERS, World, heads, key, recovery_act, root_act, sealed_root_act,
+};
+use redlatch_link::file::{self, Access};
+use redlatch_tiles::TileFolder;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::Event;
+use redlatch_types::in_force::RootInForce;
+use redlatch_types::records::{ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1};
+use redlatch_types::{Canonical, SubjectId};
+
+use super::collect::Backup;
+use super::draft::{check, draft};
+use super::known::Known;
+use super::survivors::Answers;
+use super::tail::Tail;
+use crate::root::draft::Changes;
+
+/// The options of `collect` that name what people know.
+#[derive(Parser)]
+struct Arguments {
+    #[command(flatten)]
+    known: Known,
+}
+
+fn save(folder: &TileFolder, world: &World) {
+    let head = heads::head(world, VERIFIERS.len());
+    snapshot::store(folder, &world.leaves, &head, &heads::rosters(world)).expect("saved");
+}
+
+/// A new folder with this journal.
+fn saved(world: &World) -> (tempfile::TempDir, TileFolder) {
+    let place = tempfile::tempdir().expect("a folder");
+    let folder = TileFolder::new(place.path());
+    save(&folder, world);
+    (place, folder)
+}
+
+fn backup(folder: &TileFolder) -> Backup {
+    Backup::read(folder.path()).expect("a good backup")
+}
+
+/// The act of the root that follows from what was collected. The nodes accept it.
+fn drafted(folder: &TileFolder) -> RootActV1 {
+    let (state, findings) = backup(folder).into_kept().expect("collected");
+    let changes = Changes::with_reason("the nodes burnt");
+    let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
+    check(state, &draft).expect("the nodes must accept it");
+    draft.act
+}
+
+/// Collects the leaves of one survivor, and what people know. Returns the act that follows.
+fn collected(folder: &TileFolder, survivor: &[Vec<u8>], known: &Known) -> RootActV1 {
+    let answers = Answers {
+        tails: vec![Tail::applied(survivor.to_vec())],
+        ..Answers::default()
+    };
+    let collected = backup(folder).collect(answers, &[], known);
+    collected.expect("nothing contradicts the backup");
+    drafted(folder)
+}
+
+/// The recovery of an act, which must follow for a client that knows only the genesis.
+fn recovery(world: &World, act: RootActV1) -> RecoveryV1 {
+    let recovery = act.recovery_optional.expect("a recovery");
+    let Some(Event::Bootstrapped(genesis, _)) = world.events.first() else {
+        panic!("a journal must begin with its genesis")
+    };
+    let followed = RootInForce::of_genesis(genesis).before(&recovery);
+    followed.expect("every client must be able to follow");
+    recovery
+}
+
+#[test]
+fn names_an_act_of_the_root_that_only_survivors_have() {
+    let mut world = World::new();
+    let (_place, folder) = saved(&world);
+    let size = world.leaves.len();
+    let act = root_act(&world, |_| {});
+    let command = sealed_root_act(&world, &act, ROOT);
+    world.ok(command);
+    let drafted = collected(&folder, &world.leaves[size..], &Known::default());
+    assert_eq!(drafted.roster.sentinel, act.roster.sentinel);
+    let recovery = recovery(&world, drafted);
+    assert_eq!((recovery.root_acts, recovery.earlier_acts.len()), (1, 1));
+}
+
+#[test]
+fn a_second_loss_before_the_next_backup_leads_to_a_third_history() {
+    let mut world = World::new();
+    let (with_survivor, without) = (saved(&world), saved(&world));
+    let act = recovery_act(&world, |_| {});
+    let file = without.0.path().join("act.signed");
+    let signed = act.envelope().to_canonical();
+    file::replace_file(&file, &signed, Access::Public).expect("written");
+    let begun = world.state.begin_history(&act);
+    let leaves = begun.expect("the act must follow").leaves;
+
+    let by_survivor = collected(&with_survivor.1, &leaves, &Known::default());
+    let file = file.display().to_string();
+    let known = Arguments::parse_from(["collect", "--act", &file]).known;
+    let by_act = collected(&without.1, &[], &known);
+    assert_eq!(by_act, by_survivor);
+    let recovery = recovery(&world, by_act);
+    assert_eq!((recovery.history, recovery.kept), (2, world.state.kept()));
+}
+
+#[test]
+fn a_backup_that_grows_after_collect_changes_nothing() {
+    let mut world = World::new();
+    let (_place, folder) = saved(&world);
+    let size = world.leaves.len();
+    world.land(MAIN, NO_COMMIT, 7);
+    let before = collected(&folder, &world.leaves[size..], &Known::default());
+    save(&folder, &world);
+    assert_eq!(drafted(&folder), before);
+}
+
+#[test]
+fn a_node_whose_removal_is_lost_does_not_return() {
+    let world = World::new();
+    let (_place, folder) = saved(&world);
+    let mut last = world.governance().roster;
+    last.roster_epoch = last.roster_epoch.next();
+    last.nodes[2].log_key = key(250).public_key();
+    let known = Known::default();
+    let rosters = [last.clone(), world.governance().roster];
+    let collected = backup(&folder).collect(Answers::default(), &rosters, &known);
+    collected.expect("nothing contradicts the backup");
+    assert_eq!(drafted(&folder).roster.nodes, last.nodes);
+}
+
+#[test]
+fn a_subject_that_a_verifier_remembers_as_revoked_does_not_return() {
+    let world = World::new();
+    let name: SubjectId = "agent".parse().expect("a name");
+    let enrolled_at = world.governance().subjects[&name].created_at;
+    let revoked_again = |at: u64| {
+        let (_place, folder) = saved(&world);
+        let answers = Answers {
+            revoked: BTreeMap::from([(name.clone(), (at, "v1".to_owned()))]),
+            ..Answers::default()
+        };
+        let collected = backup(&folder).collect(answers, &[], &Known::default());
+        collected.expect("nothing contradicts the backup");
+        let subjects = recovery(&world, drafted(&folder)).subjects.into_iter();
+        let names = subjects.map(|it| (it.subject_id, it.revoked_at_optional));
+        names.collect::<Vec<_>>()
+    };
+    let at = enrolled_at + 1;
+    assert_eq!(revoked_again(at), [(name.clone(), Some(at))]);
+    let earlier = revoked_again(enrolled_at - 1);
+    assert!(earlier.is_empty(), "the name was enrolled again later");
+}
+
+#[test]
+fn a_person_of_a_lost_act_can_be_revoked() {
+    let world = World::new();
+    let (place, folder) = saved(&world);
+    let known_subjects = world.governance().subjects.into_values();
+    let someone = known_subjects.last().expect("a subject");
+    let person = |name: &str| ClientIdentityV1 {
+        subject_id: name.parse().expect("a name"),
+        ..someone.clone()
+    };
+    let act = root_act(&world, |act| {
+        act.persons_optional = Some(ReplacedPersonsV1 {
+            subjects: vec![person("stays"), person("leaves")],
+            human_keys: Vec::new(),
+        });
+    });
+    let RawCommand::RootAct(signed) = sealed_root_act(&world, &act, ROOT) else {
+        panic!("an act of the root must be sealed as one")
+    };
+    let file = place.path().join("act.signed");
+    file::replace_file(&file, &signed.to_canonical(), Access::Public).expect("written");
+    let file = file.display().to_string();
+    let known = Arguments::parse_from(["collect", "--act", &file, "--revoked", "leaves"]).known;
+    let collected = backup(&folder).collect(Answers::default(), &[], &known);
+    collected.expect("the act must name the person");
+    let (state, findings) = backup(&folder).into_kept().expect("collected");
+    let changes = Changes::with_reason("the nodes burnt");
+    let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
+    let persons = draft.act.persons_optional.expect("persons");
+    assert_eq!(persons.subjects, [person("stays")]);
+}

@@ -1,0 +1,281 @@
+//! `redlatch root`: drafts, signs and submits an act of the offline root.
+//!
+//! ```text
+//!   where the nodes are       where the root key is                      where the nodes are
+//!   draft: current roster  ─▶ sign: shows every term, asks for `sign` ─▶ bring ─▶ everything frozen
+//!          and the changes                                                         └─▶ redlatch propose reset
+//! ```
+//!
+//! The root is a key that is kept offline. Only its acts can replace the sentinel, the actuator or the root itself, or
+//! give new keys to persons who can no longer decide. The draft contains the complete record, so the root's machine
+//! needs no network. An act grants no rights. It raises the organism's epoch and freezes everything until persons reset
+//! it. An act that only adds builds or repositories freezes nothing.
+
+mod additions;
+pub(crate) mod draft;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use redlatch_client::answer::{AppliedAct, DraftedAct, SignedAct};
+use redlatch_client::{Client, Failure, refused, unexpected_answer};
+use redlatch_journal::IndexKey;
+use redlatch_journal::summary::root_act;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_link::keys;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_terminal::output::{self, Format};
+use redlatch_terminal::{Common, Done, screen};
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::APPROVAL_LEVEL;
+use redlatch_types::records::RootActV1;
+use redlatch_types::{Canonical, Envelope, Refusal, Signed};
+
+use additions::{Addition, Pin};
+use draft::{Changes, Draft};
+
+/// Commands of `redlatch root`.
+#[derive(Subcommand)]
+pub enum RootCommand {
+    /// Draft an act that changes the named settings and keeps all others.
+    Draft(Box<DraftArguments>),
+    /// Show every term of a draft and sign it with the root key. Needs no network.
+    Sign(SignArguments),
+    /// Submit a signed act to the nodes. This freezes everything until persons reset it, unless the act only adds
+    /// builds.
+    Bring {
+        /// The signed act.
+        file: PathBuf,
+    },
+}
+
+/// Options of `redlatch root draft`.
+#[derive(Args)]
+pub struct DraftArguments {
+    /// File for the draft; `-` is standard output.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    #[command(flatten)]
+    changes: Changes,
+}
+
+/// Options of `redlatch root sign`.
+#[derive(Args)]
+pub struct SignArguments {
+    /// The draft to sign.
+    file: PathBuf,
+    /// The root's signing key.
+    #[arg(long, value_name = "FILE")]
+    key: PathBuf,
+    /// File for the signed act; `-` is standard output.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    /// Do not ask for confirmation. Use this only if the terms were already read.
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Runs `redlatch root`.
+pub async fn run(command: &RootCommand, common: &Common) -> Done {
+    match command {
+        RootCommand::Draft(arguments) => draft(arguments, common).await,
+        RootCommand::Sign(arguments) => sign(arguments, common.output),
+        RootCommand::Bring { file } => submit_act(file, common).await,
+    }
+}
+
+async fn draft(arguments: &DraftArguments, common: &Common) -> Done {
+    let out = output::destination(&arguments.out)?;
+    let client = common.current_client("operator").await?;
+    let in_force = client.in_force().await?;
+    // The root signs every key in the draft, so the roster must be proven, not just reported by one node.
+    if in_force.roster != *client.rosters().roster() {
+        let text = "the roster reported by a node differs from the proven one";
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint("update the trust policy: redlatch trust-policy update"));
+    }
+    let status = client.signed_status().await?;
+    let changes = &arguments.changes;
+    let additions = changes.additions.read(&in_force.roster)?;
+    let draft = Draft {
+        scope: *status.scope(),
+        act: changes.act(&in_force, &additions, status.record().state_time)?,
+    };
+    for addition in &additions {
+        addition.store()?;
+    }
+    out.create(draft.text().as_bytes(), Access::Public)?;
+    let answer = DraftedAct {
+        act: draft.act.number.into(),
+        file: arguments.out.display().to_string(),
+    };
+    output::print(common.output, &answer, |answer| {
+        output::lines(&[
+            ("act", answer.act.to_string()),
+            ("draft", answer.file.clone()),
+        ])
+    })?;
+    note_effect(&draft.act, &additions);
+    output::note(
+        "next, on the machine with the root key: redlatch root sign DRAFT --key KEY --out ACT",
+    );
+    Ok(0)
+}
+
+/// Says where the new lists of builds are, and whether the act freezes everything.
+fn note_effect(act: &RootActV1, additions: &[Addition]) {
+    for it in additions.iter().filter(|it| it.pin == Pin::Builds) {
+        let (party, file) = (&it.added.party, it.file.display());
+        output::note(&format!("the new list of builds for {party} is in {file}"));
+    }
+    if !additions.is_empty() {
+        output::note(&effect_of_additions(act));
+    }
+}
+
+/// Whether an act that adds builds or repositories freezes everything. Sentinel, actuator and gates follow the journal,
+/// and old builds cannot read the records of a higher level. So every process is upgraded before the level is raised.
+fn effect_of_additions(act: &RootActV1) -> String {
+    if act.only_adds_pins() {
+        return "this act will freeze nothing: it only adds builds or repositories".to_owned();
+    }
+    format!(
+        "this act will freeze everything, because the organism is below feature level {APPROVAL_LEVEL}; to avoid that, \
+         first run a build of that level in every process, also sentinel, actuator and gates, then run redlatch \
+         raise-level and draft the act again; if the new builds need this act to start, the freeze is necessary"
+    )
+}
+
+fn sign(arguments: &SignArguments, format: Format) -> Done {
+    let out = output::destination(&arguments.out)?;
+    let draft = Draft::read(&arguments.file)?;
+    let key = keys::load_key(&arguments.key)?;
+    let summary = format!(
+        "organism: {}\norganism epoch: {}\n{}",
+        draft.scope.organism_id.0,
+        draft.scope.organism_epoch,
+        root_act(&draft.act)
+    );
+    output::note(&screen::root_act(
+        &summary,
+        &draft.act,
+        &key.public_key().to_string(),
+    ));
+    if !arguments.yes && !confirmed()? {
+        return Err(Failure::new(
+            ExitCode::Refused,
+            "not confirmed: nothing was signed",
+        ));
+    }
+    let envelope = Envelope::seal(draft.scope, &key, &draft.act);
+    out.create(&envelope.to_canonical(), Access::Public)?;
+    let answer = SignedAct {
+        act: draft.act.number.into(),
+        by: key.public_key().to_string(),
+        file: arguments.out.display().to_string(),
+    };
+    output::print(format, &answer, |answer| {
+        output::lines(&[
+            ("act", answer.act.to_string()),
+            ("signed by", answer.by.clone()),
+            ("file", answer.file.clone()),
+        ])
+    })?;
+    output::note(match draft.act.recovery_optional {
+        Some(_) => "next, on every node host: redlatch restore BACKUP ACT --config NODE.toml",
+        None => "next, on a machine that reaches the nodes: redlatch root bring ACT",
+    });
+    Ok(0)
+}
+
+/// Asks the person. Only the full word `sign` counts as yes.
+///
+/// # Errors
+/// [`Failure`] if standard input is not a terminal.
+pub fn confirmed() -> Result<bool, Failure> {
+    screen::check_terminal()?;
+    screen::is_confirmed("type `sign` to sign", "sign")
+}
+
+/// Reads an act that `redlatch root sign` has written.
+///
+/// # Errors
+/// [`Failure`] if the file is no act, or if its signature is not valid.
+pub(crate) fn read_act(path: &Path) -> Result<Signed<RootActV1>, Failure> {
+    let bytes = file::read_file(path)?;
+    let envelope = Envelope::from_canonical(&bytes).ok();
+    let signed = envelope.and_then(|envelope| envelope.open::<RootActV1>().ok());
+    signed.ok_or_else(|| {
+        let text = format!("{} is not a signed act of a root", path.display());
+        Failure::new(ExitCode::Usage, text).hint("create one with redlatch root sign")
+    })
+}
+
+async fn submit_act(path: &Path, common: &Common) -> Done {
+    let signed = read_act(path)?;
+    let (act, envelope) = (signed.record(), signed.envelope().clone());
+    if act.recovery_optional.is_some() {
+        let text = "this act begins a new history of the journal, and running nodes refuse it";
+        return Err(Failure::new(ExitCode::Usage, text).hint(
+            "restore every node host with it: redlatch restore BACKUP ACT --config NODE.toml",
+        ));
+    }
+    let client = common.current_client("operator").await?;
+    let command = RawCommand::RootAct(envelope.clone());
+    let submitted = client.submit(&command).await?;
+    match submitted.accepted() {
+        Ok(Accepted::RootActed(number)) if number == act.number => {}
+        Ok(other) => return Err(unexpected_answer(&other)),
+        // The act was sent before, perhaps from another machine, and has already taken effect.
+        Err(refusal)
+            if may_be_repeat(refusal) && is_in_journal(&client, act, &envelope).await? => {}
+        Err(refusal) => return Err(refused(refusal)),
+    }
+    let answer = AppliedAct {
+        act: act.number.into(),
+        kernel: act.kernel.digest().to_string(),
+    };
+    output::print(common.output, &answer, |answer| {
+        output::lines(&[
+            ("acted", answer.act.to_string()),
+            ("kernel", answer.kernel.clone()),
+        ])
+    })?;
+    output::note(if !act.added_builds.is_empty() {
+        "nothing is frozen; now give the new list of builds to the party, then install the new build"
+    } else if act.only_adds_pins() {
+        "nothing is frozen; now restart the sentinel with the new rules"
+    } else {
+        "everything is frozen; sentinel, actuator and verifiers stop once and must be restarted; \
+             then run redlatch propose reset --cause TEXT"
+    });
+    Ok(0)
+}
+
+/// Whether this refusal can mean that the act is already in force: it was signed for the previous epoch and kernel.
+fn may_be_repeat(refusal: Refusal) -> bool {
+    matches!(refusal, Refusal::WrongState | Refusal::WrongOrganism)
+}
+
+/// Whether the journal contains exactly this act with exactly this signature.
+async fn is_in_journal(
+    client: &Client,
+    act: &RootActV1,
+    envelope: &Envelope,
+) -> Result<bool, Failure> {
+    let at = At::IndexKey(IndexKey::RootAct(act.number).to_bytes());
+    match client
+        .ask(async |left| client.nodes.leaf(at, left).await)
+        .await
+    {
+        Ok((_, leaf)) => Ok(matches!(
+            Event::from_canonical(&leaf),
+            Ok(Event::RootActed(_, _, stored)) if stored == *envelope
+        )),
+        Err(CallError::Absent(_)) => Ok(false),
+        Err(other) => Err(other.into()),
+    }
+}

@@ -1,0 +1,495 @@
+//! The draft of a root act: the changes to the current settings, and the file that takes them to the root's machine.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::in_force::InForce;
+use redlatch_client::propose::key_record;
+use redlatch_client::propose::subject::Subject;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::{file, text};
+use redlatch_terminal::{pasted, proposal};
+use redlatch_types::limits::APPROVAL_LEVEL;
+use redlatch_types::records::{
+    ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, PinnedParty, ReplacedPersonsV1,
+    RootActV1, RosterV1, SafetyKernelV1, Text,
+};
+use redlatch_types::{Canonical, Digest, OrganismId, PublicKey, Scope, VerifierId};
+use serde::{Deserialize, Serialize};
+
+use super::additions::{Addition, Additions, Pin};
+
+/// The changes in an act. Everything that is not named stays the same.
+#[derive(Args, Default)]
+pub(crate) struct Changes {
+    /// Reason for the act, for people.
+    #[arg(long)]
+    reason: String,
+    /// New public key of the root itself.
+    #[arg(long, value_name = "HEX")]
+    root_key: Option<PublicKey>,
+    /// Public record of a person's new approval key, as written by `redlatch authenticator`; may be repeated. The act
+    /// revokes all earlier approval keys. A class of keys instead allows this class: hardware (device-bound), platform
+    /// (synced) or software (file).
+    #[arg(long = "person-key", value_name = "FILE|CLASS", value_parser = person_key)]
+    person_keys: Vec<PersonKey>,
+    /// New client key of a person or operator, or a new person; may be repeated. One value has all arguments of
+    /// `redlatch propose subject enrol`: "NAME --key HEX", and for a new person also --kind human and --scope.
+    #[arg(long = "person-subject", value_name = "SUBJECT", value_parser = proposal::Subject::from_words)]
+    person_subjects: Vec<Subject>,
+    /// Digest of the verified-boot policy.
+    #[arg(long, value_name = "HEX")]
+    verified_boot: Option<Digest>,
+    /// Public signing key of a new sentinel, which replaces the current one.
+    #[arg(long, value_name = "HEX")]
+    sentinel_key: Option<PublicKey>,
+    /// Public signing key of a new actuator, which replaces the current one.
+    #[arg(long, value_name = "HEX")]
+    actuator_key: Option<PublicKey>,
+    /// Digest of the list of builds that the sentinel may run.
+    #[arg(long, value_name = "HEX")]
+    sentinel_builds: Option<Digest>,
+    /// Digest of the sentinel's policy.
+    #[arg(long, value_name = "HEX")]
+    sentinel_policy: Option<Digest>,
+    /// Digest of the list of builds that the actuator may run.
+    #[arg(long, value_name = "HEX")]
+    actuator_builds: Option<Digest>,
+    /// Digest of the actuator's policy.
+    #[arg(long, value_name = "HEX")]
+    actuator_policy: Option<Digest>,
+    /// Digest of the list of builds that a verifier may run; may be repeated.
+    #[arg(long = "verifier-builds", value_name = "NAME=HEX", value_parser = named)]
+    verifier_builds: Vec<(VerifierId, Digest)>,
+    /// Digest of a verifier's policy; may be repeated.
+    #[arg(long = "verifier-policy", value_name = "NAME=HEX", value_parser = named)]
+    verifier_policies: Vec<(VerifierId, Digest)>,
+    #[command(flatten)]
+    pub(super) additions: Additions,
+}
+
+/// A value of `--person-key`.
+#[derive(Clone, Debug, PartialEq)]
+enum PersonKey {
+    /// An allowed class of protection.
+    Class(AttestationClass),
+    /// The file with the public record of a key.
+    Record(PathBuf),
+}
+
+fn person_key(text: &str) -> Result<PersonKey, String> {
+    match text.parse() {
+        Ok(class) => Ok(PersonKey::Class(class)),
+        Err(_) if text.is_empty() => Err("expected a file or a class".to_owned()),
+        Err(_) => Ok(PersonKey::Record(text.into())),
+    }
+}
+
+fn named(text: &str) -> Result<(VerifierId, Digest), String> {
+    let (name, digest) = text.split_once('=').ok_or("expected NAME=HEX")?;
+    let name = name
+        .parse()
+        .map_err(|_| "invalid verifier name".to_owned())?;
+    let digest = pasted::id(digest)?;
+    Ok((name, digest))
+}
+
+pub(crate) fn usage(text: impl Into<String>) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+impl Changes {
+    /// An act that names only its reason.
+    pub(crate) fn with_reason(reason: &str) -> Changes {
+        Changes {
+            reason: reason.to_owned(),
+            ..Changes::default()
+        }
+    }
+
+    /// Builds the next root act from the current settings, these changes and the additions. `now` is the state time.
+    ///
+    /// # Errors
+    /// [`Failure`] if the reason is empty, nothing changes, a verifier is not in the roster, or a person or key cannot
+    /// be enrolled. Also if the act adds builds or repositories and changes anything else.
+    pub(super) fn act(
+        &self,
+        in_force: &InForce,
+        additions: &[Addition],
+        now: u64,
+    ) -> Result<RootActV1, Failure> {
+        let (act, is_same) = self.without_additions(in_force, now)?;
+        if !additions.is_empty() {
+            if !is_same {
+                let text = "an act that adds builds or repositories cannot change anything else";
+                return Err(usage(text)
+                    .hint("draft one act for the additions, and another for the other changes"));
+            }
+            return self.adding(in_force, additions, act.reason);
+        }
+        if is_same {
+            return Err(usage("nothing would change")
+                .hint("redlatch root draft --help lists what an act can change"));
+        }
+        Ok(act)
+    }
+
+    /// Builds the act for a recovery, which may change nothing else. The caller adds the recovery itself.
+    ///
+    /// # Errors
+    /// As from [`Changes::act`]. Also if the act adds builds or repositories.
+    pub(crate) fn for_recovery(&self, in_force: &InForce, now: u64) -> Result<RootActV1, Failure> {
+        if !self.additions.is_empty() {
+            let text = "an act that begins a new history cannot add builds or repositories";
+            return Err(usage(text).hint(
+                "pin the whole list with --sentinel-builds, --actuator-builds or --sentinel-policy",
+            ));
+        }
+        Ok(self.without_additions(in_force, now)?.0)
+    }
+
+    /// The act with everything but the additions, and whether it changes nothing.
+    fn without_additions(
+        &self,
+        in_force: &InForce,
+        now: u64,
+    ) -> Result<(RootActV1, bool), Failure> {
+        let reason = Text::new(&self.reason).map_err(|it| usage(format!("--reason: {it}")))?;
+        if reason.as_str().trim().is_empty() {
+            return Err(usage("--reason is empty: an act of the root says why"));
+        }
+        let roster = self.roster(&in_force.roster)?;
+        let kernel = self.kernel(&in_force.kernel, &roster);
+        let persons = self.persons(in_force, now)?;
+        let same = RosterV1 {
+            roster_epoch: in_force.roster.roster_epoch,
+            ..roster.clone()
+        };
+        let is_same = kernel == in_force.kernel && same == in_force.roster && persons.is_none();
+        let replaced = roster.sentinel.key != in_force.roster.sentinel.key;
+        let act = RootActV1 {
+            number: in_force.root_acts.saturating_add(1),
+            previous_kernel_digest: in_force.kernel.digest(),
+            kernel,
+            roster,
+            // A sentinel without any RED has an empty chain.
+            old_outbox_root_optional: replaced
+                .then(|| in_force.outbox_root.unwrap_or(Digest::ZERO)),
+            reason,
+            persons_optional: persons,
+            added_builds: Vec::new(),
+            added_policies: Vec::new(),
+            recovery_optional: None,
+        };
+        Ok((act, is_same))
+    }
+
+    /// The act that only adds builds or repositories. Below the feature level of such acts, the new texts replace the
+    /// old pins, and the act freezes everything.
+    fn adding(
+        &self,
+        in_force: &InForce,
+        additions: &[Addition],
+        reason: Text,
+    ) -> Result<RootActV1, Failure> {
+        let (mut added_builds, mut added_policies) = (Vec::new(), Vec::new());
+        let (roster, kernel) = if in_force.feature_level >= APPROVAL_LEVEL {
+            for it in additions {
+                match it.pin {
+                    Pin::Builds => added_builds.push(it.added.clone()),
+                    Pin::Policy => added_policies.push(it.added.clone()),
+                }
+            }
+            let before = &in_force.roster;
+            let roster = before.with_added_pins(&added_builds, &added_policies);
+            let too_many = || {
+                let text = "the roster has too many added lists of builds or policies";
+                usage(text)
+                    .hint("pin one with --sentinel-builds, --actuator-builds or --sentinel-policy")
+            };
+            (roster.ok_or_else(too_many)?, in_force.kernel.clone())
+        } else {
+            let mut roster = in_force.roster.clone();
+            roster.roster_epoch = roster.roster_epoch.next();
+            for it in additions {
+                let latest = Digest::of(&it.added.later.0);
+                if let Some(party) = roster.pinned_party_mut(&it.added.party) {
+                    match it.pin {
+                        Pin::Builds => party.builds_digest = latest,
+                        Pin::Policy => party.policy_digest = latest,
+                    }
+                }
+            }
+            let kernel = self.kernel(&in_force.kernel, &roster);
+            (roster, kernel)
+        };
+        Ok(RootActV1 {
+            number: in_force.root_acts.saturating_add(1),
+            previous_kernel_digest: in_force.kernel.digest(),
+            kernel,
+            roster,
+            old_outbox_root_optional: None,
+            reason,
+            persons_optional: None,
+            added_builds,
+            added_policies,
+            recovery_optional: None,
+        })
+    }
+
+    /// The persons after the act. `None` if the act changes no person.
+    fn persons(&self, in_force: &InForce, now: u64) -> Result<Option<ReplacedPersonsV1>, Failure> {
+        let mut human_keys = Vec::new();
+        for it in &self.person_keys {
+            if let PersonKey::Record(path) = it {
+                human_keys.push(new_key(path, in_force)?);
+            }
+        }
+        let subjects = self.person_subjects.iter();
+        let subjects: Vec<ClientIdentityV1> = subjects
+            .map(|it| person(it, in_force, now))
+            .collect::<Result<_, _>>()?;
+        if human_keys.is_empty() && !subjects.is_empty() {
+            let text =
+                "--person-subject needs --person-key FILE: the act revokes all approval keys";
+            return Err(usage(text).hint(NEW_KEY));
+        }
+        Ok((!human_keys.is_empty()).then_some(ReplacedPersonsV1 {
+            subjects,
+            human_keys,
+        }))
+    }
+
+    fn roster(&self, now: &RosterV1) -> Result<RosterV1, Failure> {
+        let mut next = now.clone();
+        next.roster_epoch = now.roster_epoch.next();
+        let party = |it: &mut PinnedParty,
+                     key: Option<PublicKey>,
+                     builds: Option<Digest>,
+                     policy: Option<Digest>| {
+            it.key = key.unwrap_or(it.key);
+            if let Some(builds) = builds {
+                it.builds_digest = builds;
+                it.added_builds.clear();
+            }
+            if let Some(policy) = policy {
+                it.policy_digest = policy;
+                it.added_policies.clear();
+            }
+        };
+        party(
+            &mut next.sentinel,
+            self.sentinel_key,
+            self.sentinel_builds,
+            self.sentinel_policy,
+        );
+        party(
+            &mut next.actuator,
+            self.actuator_key,
+            self.actuator_builds,
+            self.actuator_policy,
+        );
+        for (name, builds) in &self.verifier_builds {
+            verifier(&mut next, name)?.builds_digest = *builds;
+        }
+        for (name, policy) in &self.verifier_policies {
+            verifier(&mut next, name)?.policy_digest = *policy;
+        }
+        Ok(next)
+    }
+
+    /// The kernel with these changes. Its pins are computed from the roster.
+    fn kernel(&self, now: &SafetyKernelV1, roster: &RosterV1) -> SafetyKernelV1 {
+        let builds = roster.verifiers.iter().map(|it| it.builds_digest);
+        let builds: Vec<Digest> = builds.collect();
+        let mut next = SafetyKernelV1 {
+            verifier_binary_digest: Digest::of(&builds.to_canonical()),
+            sentinel_identity_binary_policy_digest: roster.sentinel.pin_digest(),
+            safety_actuator_identity_binary_policy_digest: roster.actuator.pin_digest(),
+            ..now.clone()
+        };
+        next.pinned_external_root_key = self.root_key.unwrap_or(now.pinned_external_root_key);
+        next.verified_boot_policy_digest = self
+            .verified_boot
+            .unwrap_or(now.verified_boot_policy_digest);
+        let classes = self.person_keys.iter().filter_map(|it| match it {
+            PersonKey::Class(class) => Some(*class),
+            PersonKey::Record(_) => None,
+        });
+        let classes: Vec<AttestationClass> = classes.collect();
+        if !classes.is_empty() {
+            next.human_attestation_classes = classes;
+        }
+        next
+    }
+}
+
+/// How to get a key for `--person-key`.
+const NEW_KEY: &str =
+    "create a key for each person: redlatch authenticator --person NAME --out FILE";
+
+/// Reads the record of a new key. The journal accepts no key a second time.
+fn new_key(path: &Path, in_force: &InForce) -> Result<HumanKeyV1, Failure> {
+    let key = key_record(path)?;
+    let mut known = in_force.human_keys.iter();
+    if known.any(|it| it.credential_id == key.credential_id) {
+        let text = format!(
+            "{} is a known key, and the act revokes all earlier keys",
+            path.display()
+        );
+        return Err(usage(text).hint(NEW_KEY));
+    }
+    Ok(key)
+}
+
+/// The record of a person's client.
+fn person(subject: &Subject, in_force: &InForce, now: u64) -> Result<ClientIdentityV1, Failure> {
+    let mut subjects = in_force.subjects.iter();
+    let current = subjects.find(|it| it.subject_id == subject.subject);
+    let record = subject.record(current, now);
+    if !matches!(record.actor_kind, ActorKind::Human | ActorKind::Operator) {
+        let text = format!(
+            "{} is of kind {}: an act of the root replaces only persons and operators",
+            record.subject_id, record.actor_kind
+        );
+        return Err(usage(text).hint("name a new person with --kind human"));
+    }
+    Ok(record)
+}
+
+fn verifier<'a>(
+    roster: &'a mut RosterV1,
+    name: &VerifierId,
+) -> Result<&'a mut redlatch_types::records::RosterVerifier, Failure> {
+    let mut verifiers = roster.verifiers.iter_mut();
+    let found = verifiers.find(|it| it.verifier_id == *name);
+    found.ok_or_else(|| usage(format!("no verifier is named {name}")))
+}
+
+/// A complete act, with the scope for its signature.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Draft {
+    pub scope: Scope,
+    pub(crate) act: RootActV1,
+}
+
+/// The content of the file.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct DraftFile {
+    organism: String,
+    organism_epoch: String,
+    /// The act's canonical bytes, hexadecimal.
+    act: String,
+}
+
+impl Draft {
+    /// Formats the draft as a text file.
+    pub(crate) fn text(&self) -> String {
+        format!(
+            "# A draft of a root act. `redlatch root sign` shows its content.\n\
+             organism = \"{}\"\norganism_epoch = \"{}\"\nact = \"{}\"\n",
+            self.scope.organism_id.0,
+            self.scope.organism_epoch,
+            hex::encode(self.act.to_canonical())
+        )
+    }
+
+    /// Reads a file written by [`Draft::text`].
+    ///
+    /// # Errors
+    /// [`Failure`] if the file is not a draft.
+    pub(super) fn read(path: &Path) -> Result<Draft, Failure> {
+        let bytes = file::read_file(path)?;
+        text::parse(&bytes, "#", Draft::parse).map_err(|what| {
+            usage(format!(
+                "{} is not a draft of a root act: {what}",
+                path.display()
+            ))
+            .hint("create one with redlatch root draft")
+        })
+    }
+
+    fn parse(text: &str) -> Result<Draft, String> {
+        let carried: DraftFile = toml::from_str(text).map_err(|error| error.to_string())?;
+        let act = hex::decode(&carried.act).map_err(|error| format!("act: {error}"))?;
+        let organism = carried.organism.parse();
+        let epoch = carried.organism_epoch.parse();
+        Ok(Draft {
+            scope: Scope {
+                organism_id: OrganismId(organism.map_err(|_| "organism: not a digest")?),
+                organism_epoch: epoch.map_err(|_| "organism_epoch: not a number")?,
+            },
+            act: RootActV1::from_canonical(&act).map_err(|error| format!("act: {error}"))?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_link::file::Access;
+    use redlatch_link::world;
+    use redlatch_types::SubjectId;
+
+    use super::*;
+    use redlatch_client::authenticator;
+
+    fn changes() -> Changes {
+        Changes::with_reason("a laptop is lost")
+    }
+
+    #[test]
+    fn a_person_key_is_a_file_or_a_class() {
+        let class = PersonKey::Class(AttestationClass::Hardware);
+        assert_eq!(person_key("hardware"), Ok(class));
+        let file = PersonKey::Record("alice.key".into());
+        assert_eq!(person_key("alice.key"), Ok(file));
+        assert!(person_key("").is_err());
+    }
+
+    #[test]
+    fn drafts_new_keys_for_persons() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let rules =
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+                .expect("a mode");
+        let person: SubjectId = "approver".parse().expect("a name");
+        let path = folder.path().join("new.toml");
+        let key = authenticator::create(&path, person.clone(), &mut world::rng()).expect("made");
+        let record = folder.path().join("new.key");
+        let store = |key: &HumanKeyV1| {
+            file::replace_file(&record, &key.to_canonical(), Access::Public).expect("written");
+        };
+        store(&key);
+
+        let words = format!("approver --key {}", "11".repeat(32));
+        let mut lost_client = changes();
+        lost_client.person_subjects =
+            vec![proposal::Subject::from_words(&words).expect("a subject")];
+        let refused = lost_client
+            .act(&rules, &[], 5)
+            .expect_err("no approval key");
+        assert!(refused.to_string().contains("--person-key FILE"));
+        lost_client.person_keys = vec![PersonKey::Record(record.clone())];
+        let act = lost_client.act(&rules, &[], 5).expect("an act");
+        let persons = act.persons_optional.expect("persons");
+        assert_eq!(persons.human_keys, [key]);
+        assert_eq!(persons.subjects[0].subject_id, person);
+        assert_eq!(persons.subjects[0].actor_kind, ActorKind::Human);
+        assert_eq!(act.kernel, rules.kernel);
+
+        store(&rules.human_keys[0]);
+        let refused = lost_client.act(&rules, &[], 5).expect_err("a known key");
+        assert!(refused.to_string().contains("is a known key"), "{refused}");
+        let words = format!("agent --key {}", "11".repeat(32));
+        lost_client.person_subjects =
+            vec![proposal::Subject::from_words(&words).expect("a subject")];
+        lost_client.person_keys.clear();
+        let refused = lost_client.act(&rules, &[], 5).expect_err("an agent");
+        assert!(
+            refused.to_string().contains("is of kind agent"),
+            "{refused}"
+        );
+    }
+}

@@ -1,0 +1,72 @@
+//! Finds the program of a service on this host, and asks a running service for its state.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// Timeout for a diagnostics page.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Fetches a diagnostics page. Returns the HTTP status code and the body.
+pub(crate) async fn page(address: SocketAddr, path: &str) -> io::Result<(u16, String)> {
+    let fetch = async {
+        let mut stream = TcpStream::connect(address).await?;
+        let request =
+            format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await?;
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await?;
+        Ok(answer)
+    };
+    let answer: io::Result<String> = match world::timeout(PAGE_TIMEOUT, fetch).await {
+        Ok(answer) => answer,
+        Err(_) => Err(io::Error::from(io::ErrorKind::TimedOut)),
+    };
+    let answer = answer?;
+    parse_page(&answer).ok_or_else(|| io::Error::from(io::ErrorKind::InvalidData))
+}
+
+fn parse_page(answer: &str) -> Option<(u16, String)> {
+    let (head, body) = answer.split_once("\r\n\r\n")?;
+    let code = head.split(' ').nth(1)?.parse().ok()?;
+    Some((code, body.to_owned()))
+}
+
+/// The path of an executable that must be beside this one, because all come from the same build.
+///
+/// # Errors
+/// [`Failure`] if it is not there.
+pub(crate) fn binary(name: &str) -> Result<PathBuf, Failure> {
+    let missing = |text: String| {
+        Failure::new(ExitCode::Error, text).hint(format!(
+            "build all binaries (`make build`); {name} must be in the same folder as redlatch"
+        ))
+    };
+    let this_executable = std::env::current_exe()
+        .map_err(|error| missing(format!("cannot find this executable: {error}")))?;
+    let path = this_executable.with_file_name(name);
+    if path.is_file() {
+        Ok(path)
+    } else {
+        Err(missing(format!("no executable {}", path.display())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_status_code_and_body() {
+        let answer = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 3\r\n\r\nno\n";
+        assert_eq!(parse_page(answer), Some((503, "no\n".to_owned())));
+        assert_eq!(parse_page("HTTP/1.1"), None);
+    }
+}

@@ -1,0 +1,131 @@
+//! What the verifiers advise the persons who decide an intent. A node reports it, and nothing proves it.
+
+use std::os::fd::AsFd;
+
+use redlatch_client::answer::Advice;
+use redlatch_client::{describe, escape};
+use redlatch_terminal::screen;
+use redlatch_types::records::VoteVerdict;
+
+const HEADING: &str = "advice of the verifiers, as a node reports it:";
+
+/// The advice as text: first the verifiers that would approve, then each dissent with its reasons.
+pub(crate) fn text(advice: &[Advice], stream: impl AsFd) -> String {
+    if advice.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("{HEADING}\n");
+    let approving = advice.iter().filter(|it| approves(&it.verdict));
+    let approving: Vec<String> = approving.map(name).collect();
+    if !approving.is_empty() {
+        text += &format!("{} would approve\n", approving.join(", "));
+    }
+    let columns = screen::columns(stream);
+    for (names, reasons) in dissents(advice) {
+        let names = names.join(", ");
+        let reasons = reasons
+            .iter()
+            .map(|(by, what)| (by.as_str(), what.as_str()));
+        text += &format!("{names} would reject:\n");
+        text += &screen::frame(&names, &reasons.collect::<Vec<_>>(), columns);
+    }
+    text
+}
+
+/// Only the exact word approves.
+fn approves(verdict: &str) -> bool {
+    verdict == VoteVerdict::Approve.word()
+}
+
+fn name(advice: &Advice) -> String {
+    escape::value(&advice.verifier)
+}
+
+/// An evaluator, and a sentence of its finding.
+type Reason = (String, String);
+
+/// The verifiers that would reject. Those with the same reasons are together.
+fn dissents(advice: &[Advice]) -> Vec<(Vec<String>, Vec<Reason>)> {
+    let mut dissents: Vec<(Vec<String>, Vec<Reason>)> = Vec::new();
+    for dissent in advice.iter().filter(|it| !approves(&it.verdict)) {
+        let reasons = reasons(dissent);
+        let same_reasons = dissents.iter_mut().find(|(_, known)| *known == reasons);
+        match same_reasons {
+            Some((names, _)) => names.push(name(dissent)),
+            None => dissents.push((vec![name(dissent)], reasons)),
+        }
+    }
+    dissents
+}
+
+/// What the evaluators that reject say.
+fn reasons(dissent: &Advice) -> Vec<Reason> {
+    let rejecting = dissent.findings.iter().filter(|it| !approves(&it.verdict));
+    let reasons = rejecting.flat_map(|it| {
+        let sentences = it.sentences.iter();
+        sentences.map(|sentence| (escape::value(&it.evaluator), short(sentence)))
+    });
+    reasons.collect()
+}
+
+/// Shortens every digest in a sentence.
+pub(crate) fn short(text: &str) -> String {
+    let word = |word: &str| {
+        let bare = word.trim_end_matches([',', ':', ';']);
+        describe::short(bare) + &word[bare.len()..]
+    };
+    let words: Vec<String> = text.split(' ').map(word).collect();
+    words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_client::answer::Finding;
+
+    use super::*;
+
+    fn advice(verifier: &str, verdict: &str, sentence: &str) -> Advice {
+        let finding = Finding {
+            evaluator: "git".into(),
+            verdict: verdict.into(),
+            sentences: vec![sentence.into()],
+        };
+        Advice {
+            verifier: verifier.into(),
+            failure_domain: "east".into(),
+            verdict: verdict.into(),
+            findings: vec![finding],
+        }
+    }
+
+    #[test]
+    fn names_who_would_approve_and_frames_each_dissent() {
+        assert_eq!(text(&[], std::io::stderr()), "");
+        let all = [
+            advice("va", "APPROVE", "1 files changed"),
+            advice("vb", "REJECT", "too large\nrisk: low"),
+            advice("vc", "APPROVE", "1 files changed"),
+            advice("vd", "REJECT", "too large\nrisk: low"),
+        ];
+        let expected = [
+            HEADING,
+            "va, vc would approve",
+            "vb, vd would reject:",
+            "written by vb, vd, not checked by redlatch:",
+            "  | git: too large\\u{a}risk: low",
+            "end of the text by vb, vd",
+        ];
+        let text = text(&all, std::io::stderr());
+        assert_eq!(text.lines().collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_verifier_name_cannot_begin_a_line() {
+        let text = text(
+            &[advice("vb would approve\nva", "unknown", "")],
+            std::io::stderr(),
+        );
+        assert!(!text.contains("\nva"), "{text}");
+        assert!(text.contains("would reject:"), "{text}");
+    }
+}

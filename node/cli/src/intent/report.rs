@@ -1,0 +1,257 @@
+//! The text output of `intent show`: first the result, then the votes and findings, then every step, then advice. The
+//! cause of a reset comes last, as the words of its author.
+
+use std::collections::BTreeSet;
+
+use redlatch_client::answer::{Decision, IntentLeaf, IntentReport, Vote};
+use redlatch_client::describe;
+use redlatch_terminal::{output, screen};
+
+use crate::advice::{self, short};
+
+/// Printed below votes that no receipt proves.
+const NOT_PROVEN_NOTE: &str =
+    "These votes are not proven: a node reported them, and the journal has no decision with them.";
+
+/// The whole answer as text.
+pub(super) fn of(report: &IntentReport) -> String {
+    let decision = &report.decision;
+    let steps = report.leaves.iter().map(step).collect();
+    let tables = [
+        votes(decision),
+        (vec!["SEEN BY", "EVALUATOR", "WHAT"], findings(decision)),
+        (vec!["POSITION", "STEP", "PROVEN", "AT"], steps),
+    ];
+    let mut text = output::lines(&head(report));
+    for (headings, rows) in tables.iter().filter(|(_, rows)| !rows.is_empty()) {
+        text += "\n";
+        text += &output::table(headings, rows);
+    }
+    if !decision.proven && !decision.votes.is_empty() {
+        text += &format!("\n{NOT_PROVEN_NOTE}\n");
+    }
+    if !report.advice.is_empty() {
+        text += "\n";
+        text += &advice::text(&report.advice, std::io::stdout());
+    }
+    if let (_, Some(cause)) = screen::split_cause(&report.change) {
+        text += "\n";
+        // The answer goes to standard output. Its terminal must not break the lines again.
+        let columns = screen::columns(std::io::stdout());
+        text += &screen::frame(&report.proposer, &[("cause", cause)], columns);
+    }
+    text
+}
+
+fn head(report: &IntentReport) -> Vec<(&'static str, String)> {
+    let decision = &report.decision;
+    let summary = short(&report.summary);
+    // "declined by bob" begins with the state.
+    let state = match summary.starts_with(&format!("{} by ", report.state)) {
+        true => summary,
+        false => format!("{}: {summary}", report.state),
+    };
+    let mut pairs = vec![
+        ("state", state),
+        ("intent", report.intent.clone()),
+        (
+            "action",
+            format!(
+                "{} {}, {}",
+                report.action,
+                report.resource,
+                short(screen::split_cause(&report.change).0)
+            ),
+        ),
+        ("proposer", report.proposer.clone()),
+    ];
+    let verdict = decision
+        .sentinel
+        .verdict
+        .as_deref()
+        .unwrap_or("has not answered");
+    pairs.push((
+        "sentinel",
+        format!("{verdict} {}", decision.sentinel.reason)
+            .trim_end()
+            .to_owned(),
+    ));
+    pairs.push(("decided by", decided_by(decision)));
+    if !report.missing.is_empty() {
+        pairs.push(("missing", report.missing.join("; ")));
+    }
+    pairs.extend(decision.notes.iter().map(|note| ("note", note.clone())));
+    pairs.extend(report.next.iter().map(|next| ("next", next.clone())));
+    pairs
+}
+
+/// Who decides (persons, policy or verifiers), with names or numbers.
+fn decided_by(decision: &Decision) -> String {
+    let names = [&decision.approvers, &decision.clauses]
+        .into_iter()
+        .flatten();
+    let mut names: Vec<String> = names.cloned().collect();
+    if !decision.signers.is_empty() {
+        let domains: BTreeSet<&str> = approving(decision).map(|it| &*it.failure_domain).collect();
+        names.push(format!(
+            "{} of {} approve, from {} failure domains",
+            approving(decision).count(),
+            decision.votes.len(),
+            domains.len()
+        ));
+    }
+    match names.is_empty() {
+        true => decision.decided_by.clone(),
+        false => format!("{}: {}", decision.decided_by, names.join(", ")),
+    }
+}
+
+fn approving(decision: &Decision) -> impl Iterator<Item = &Vote> {
+    let votes = decision.votes.iter();
+    votes.filter(|it| it.verdict.as_deref() == Some("APPROVE"))
+}
+
+/// The table of votes. It has a column for signers if there is a group signature.
+fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
+    let signed = !decision.signers.is_empty();
+    let row = |vote: &Vote| {
+        let vote_text = vote
+            .verdict
+            .clone()
+            .unwrap_or_else(|| vote.state.replace('_', " "));
+        let mut row = vec![
+            vote.verifier.clone(),
+            vote.failure_domain.clone(),
+            vote_text,
+        ];
+        let is_signer = decision.signers.contains(&vote.verifier);
+        row.extend(signed.then(|| if is_signer { "yes" } else { "-" }.to_owned()));
+        row
+    };
+    let mut headings = vec!["VERIFIER", "DOMAIN", "VOTE"];
+    headings.extend(signed.then_some("SIGNED"));
+    (headings, decision.votes.iter().map(row).collect())
+}
+
+/// The table of findings, each with the verifiers that reported it. Findings of few verifiers come first, because they
+/// show where the verifiers differ.
+fn findings(decision: &Decision) -> Vec<Vec<String>> {
+    let mut found: Vec<(&str, &str, Vec<&str>)> = Vec::new();
+    for vote in &decision.votes {
+        let sentences = vote.findings.iter().flat_map(|it| {
+            let sentences = it.sentences.iter();
+            sentences.map(|sentence| (it.evaluator.as_str(), sentence.as_str()))
+        });
+        for (evaluator, sentence) in sentences {
+            let same_finding = found
+                .iter_mut()
+                .find(|(by, what, _)| (*by, *what) == (evaluator, sentence));
+            match same_finding {
+                Some((_, _, names)) => names.push(&vote.verifier),
+                None => found.push((evaluator, sentence, vec![&vote.verifier])),
+            }
+        }
+    }
+    found.sort_by_key(|(_, _, names)| names.len());
+    let row = |(evaluator, sentence, names): (&str, &str, Vec<&str>)| {
+        vec![names.join(" "), evaluator.to_owned(), short(sentence)]
+    };
+    found.into_iter().map(row).collect()
+}
+
+fn step(leaf: &IntentLeaf) -> Vec<String> {
+    let event = &leaf.leaf.event_view;
+    let fields = describe::fields(event).into_iter();
+    let mut times = fields.filter(|(name, _)| ["frozen_at", "committed_at"].contains(&&**name));
+    vec![
+        format!("{:>8}", leaf.leaf.position.0),
+        describe::word(event),
+        if leaf.proven { "yes" } else { "not yet" }.to_owned(),
+        times.next().map_or(String::new(), |(_, time)| time),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_client::answer::{Advice, Finding, Sentinel};
+
+    use super::*;
+
+    fn report(state: &str, summary: &str, proven: bool) -> IntentReport {
+        let vote = Vote {
+            verifier: "vd".to_owned(),
+            failure_domain: "west".to_owned(),
+            state: "opened".to_owned(),
+            verdict: Some("REJECT".to_owned()),
+            refusal: None,
+            findings: vec![Finding {
+                evaluator: "rules".to_owned(),
+                verdict: "REJECT".to_owned(),
+                sentences: vec!["\u{1b}[2J".to_owned()],
+            }],
+        };
+        let decision = Decision {
+            decided_by: "HUMAN".to_owned(),
+            proven,
+            sentinel: Sentinel {
+                verdict: None,
+                reason: String::new(),
+            },
+            votes: vec![vote],
+            signers: Vec::new(),
+            approvers: vec!["alice".to_owned()],
+            clauses: Vec::new(),
+            refusal: None,
+            notes: Vec::new(),
+        };
+        IntentReport {
+            intent: "1a".repeat(32),
+            state: state.to_owned(),
+            summary: summary.to_owned(),
+            action: "land".to_owned(),
+            change: "from 0b to 1c".to_owned(),
+            resource: "demo refs/heads/main".to_owned(),
+            proposer: "agent".to_owned(),
+            executor: None,
+            next: None,
+            decision,
+            advice: Vec::new(),
+            missing: Vec::new(),
+            leaves: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn begins_with_the_state_and_names_who_decided() {
+        let text = of(&report("done", "the branch is at 1c", true));
+        assert!(text.starts_with("state       done: "), "{text}");
+        assert!(text.contains("decided by  HUMAN: alice"), "{text}");
+        assert!(!text.contains("not proven"), "{text}");
+        let text = of(&report("declined", "declined by bob: too late", true));
+        assert!(text.starts_with("state       declined by bob: too late"));
+    }
+
+    #[test]
+    fn marks_and_escapes_what_only_a_node_reports() {
+        let advice = Advice {
+            verifier: "vd".to_owned(),
+            failure_domain: "west".to_owned(),
+            verdict: "REJECT".to_owned(),
+            findings: Vec::new(),
+        };
+        let text = of(&IntentReport {
+            missing: vec!["vc did not answer".to_owned(), "vd rejects".to_owned()],
+            advice: vec![advice],
+            ..report("refused", "insufficient_quorum", false)
+        });
+        for part in [
+            "state       refused: insufficient_quorum",
+            "missing     vc did not answer; vd rejects",
+            "These votes are not proven",
+            "\nvd would reject:\n",
+        ] {
+            assert!(text.contains(part), "{part} in {text}");
+        }
+        assert!(!text.contains('\u{1b}'), "{text}");
+    }
+}

@@ -1,0 +1,347 @@
+//! `redlatch mission`.
+
+mod person;
+mod text;
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use redlatch_client::Failure;
+use redlatch_client::attest::DedicatedProcess;
+use redlatch_client::mission::{self, Act, parse_number};
+use redlatch_link::exit::ExitCode;
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::records::BranchKind;
+use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
+
+use text::{changed_text, exported_text, list_text, next_text, report_text};
+
+#[derive(Subcommand)]
+pub(crate) enum MissionCommand {
+    /// Propose a mission, and say that its agent is ready.
+    New(New),
+    /// Confirm the scope of a mission as a person, with an authenticator.
+    Confirm(person::Confirm),
+    /// Show what a mission waits for, which proof that needs, and who must act.
+    Next {
+        /// The mission, such as m7. Default: the one that works now.
+        #[arg(value_parser = parse_number)]
+        mission: Option<MissionNumber>,
+    },
+    /// Claim that the current step or branch is done.
+    Claim(Claim),
+    /// Verify the agent's claim as a runner.
+    Verify(Verify),
+    /// Report something that the work did not foresee.
+    Branch(Box<Branch>),
+    /// Work on an open branch now, or leave it to a later mission.
+    Resolve {
+        #[command(flatten)]
+        act: AgentAct,
+        /// Number of the branch.
+        branch: u64,
+        /// Leave the branch to a later mission.
+        #[arg(long)]
+        park: bool,
+    },
+    /// Answer as a person: yes or no to the current question, or let the work go on without a branch.
+    Answer(person::Answer),
+    /// Reserve an amount before a paid action.
+    Spend {
+        #[command(flatten)]
+        act: AgentAct,
+        /// The amount, in the unit of the budget.
+        amount: u64,
+        /// What it is for.
+        #[arg(long = "for", value_name = "TEXT")]
+        purpose: String,
+    },
+    /// Give the work to another agent. The position stays.
+    Assign {
+        #[command(flatten)]
+        act: AgentAct,
+        /// The new agent.
+        agent: SubjectId,
+    },
+    /// Complete a mission, cancel a draft, or end a mission without success as a person.
+    Close(person::Close),
+    /// Show a mission with its steps, branches and events.
+    Show {
+        /// The mission, such as m7.
+        #[arg(value_parser = parse_number)]
+        mission: MissionNumber,
+    },
+    /// List the missions that have not ended.
+    List,
+    /// Write a record for people about each mission that has ended.
+    Export(Export),
+}
+
+/// What every command of an agent needs.
+#[derive(Args)]
+pub(crate) struct AgentAct {
+    /// The mission, such as m7.
+    #[arg(value_parser = parse_number)]
+    mission: MissionNumber,
+    /// Event id of an earlier attempt: get its outcome instead of acting again.
+    #[arg(long, value_name = "HEX")]
+    event_id: Option<EventId>,
+}
+
+#[derive(Args)]
+pub(crate) struct New {
+    /// The brief, in TOML. It needs a goal, and one step with a test command.
+    file: PathBuf,
+    /// Only renew the readiness of this mission, because the old one has expired.
+    #[arg(long, value_name = "MISSION", value_parser = parse_number)]
+    renew: Option<MissionNumber>,
+    /// Event id of an earlier attempt: get its outcome instead of proposing again.
+    #[arg(long, value_name = "HEX")]
+    event_id: Option<EventId>,
+}
+
+#[derive(Args)]
+pub(crate) struct Claim {
+    #[command(flatten)]
+    act: AgentAct,
+    /// The commit on which the command passes, or to which the ref points: its full id, or a name such as HEAD in the
+    /// current folder.
+    #[arg(long, value_name = "COMMIT")]
+    commit: Option<String>,
+    /// A copy of everything that the runner will read. Without it, the claim is only about the expected line.
+    #[arg(long, value_name = "FILE", conflicts_with = "commit")]
+    file: Option<PathBuf>,
+    /// The runner will find that the target does not exist.
+    #[arg(long, conflicts_with_all = ["commit", "file"])]
+    absent: bool,
+    /// Explanation, for people.
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    note: String,
+    /// A repository, host or exporter that was used; may be repeated. The place of the step always counts.
+    #[arg(long = "used", value_name = "NAME")]
+    used: Vec<String>,
+}
+
+#[derive(Args)]
+pub(crate) struct Branch {
+    #[command(flatten)]
+    act: AgentAct,
+    /// Short name of the cause. An open branch with the same cause is joined.
+    #[arg(long, value_name = "NAME")]
+    cause: Name,
+    /// What it is about: issue, tool_gap, consent, spending or judgement.
+    #[arg(long, value_name = "KIND", default_value = "issue")]
+    kind: BranchKind,
+    /// The work goes on meanwhile.
+    #[arg(long)]
+    parallel: bool,
+    /// How much to add to the budget. Only for the kind spending.
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    amount: u64,
+    #[command(flatten)]
+    contract: ContractOptions,
+}
+
+/// What must be true, and how it is proven. Exactly one of the first four options says how.
+#[derive(Args)]
+pub(crate) struct ContractOptions {
+    /// Proven if a runner runs this command on the claimed commit, and it passes.
+    #[arg(long, value_name = "TEXT")]
+    command: Option<String>,
+    /// Proven if a landing moves this branch, such as main.
+    #[arg(long, value_name = "REF")]
+    land: Option<String>,
+    /// Proven if a runner finds the expected text in this file, ref or URL.
+    #[arg(long, value_name = "TARGET")]
+    read: Option<String>,
+    /// Proven if a person says so. Names what the person must look at.
+    #[arg(long, value_name = "TARGET")]
+    judge: Option<String>,
+    /// What must be true, for people.
+    #[arg(long, value_name = "TEXT")]
+    claim: Option<String>,
+    /// The text that --read must find, or `absent`.
+    #[arg(long, value_name = "TEXT")]
+    expected: Option<String>,
+    /// Repository or host of the target. Not needed if the subject may use only one repository.
+    #[arg(long, value_name = "NAME")]
+    place: Option<String>,
+    /// A runner that may verify; may be repeated. Default: all runners of the place.
+    #[arg(long = "verifier", value_name = "NAME")]
+    verifiers: Vec<String>,
+}
+
+#[derive(Args)]
+pub(crate) struct Verify {
+    /// The mission, such as m7.
+    #[arg(value_parser = parse_number)]
+    mission: MissionNumber,
+    /// Path or URL of the repository with the claimed commit or the ref. Default: the one in `missions.repositories` of
+    /// the configuration, or else the current folder.
+    #[arg(long, value_name = "URL_OR_PATH")]
+    repo: Option<String>,
+    /// The commit on which a command must pass: its full id, or a name such as HEAD. Default: the claimed one.
+    #[arg(long, value_name = "COMMIT")]
+    commit: Option<String>,
+    /// File for the full output of the command. Default: mission-M.log in the current folder.
+    #[arg(long, value_name = "FILE")]
+    log: Option<PathBuf>,
+    /// Environment variable to pass to the command; may be repeated. All others are removed.
+    #[arg(long, value_name = "NAME")]
+    pass_env: Vec<String>,
+    /// How long the command may run, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 1_800)]
+    time_limit: u64,
+    /// Host from which missions may read URLs, on any port; may be repeated. Adds to `missions.hosts` of the
+    /// configuration.
+    #[arg(long = "host", value_name = "HOST")]
+    hosts: Vec<String>,
+    /// Folder below which missions may read files. Default: `missions.folder` of the configuration.
+    #[arg(long, value_name = "PATH")]
+    folder: Option<PathBuf>,
+    /// URL below which the server shows everything without a login, so that a 404 means absent; may be repeated. Adds
+    /// to `missions.public` of the configuration.
+    #[arg(long, value_name = "URL")]
+    public: Vec<String>,
+    /// PEM file with the only authorities that may have certified the host of a URL. Default: those of the system.
+    #[arg(long, value_name = "PEM")]
+    authority: Option<PathBuf>,
+}
+
+#[derive(Args)]
+pub(crate) struct Export {
+    /// Folder for the records: a Markdown file for each mission, and missions.jsonl with a line for each. A repeated
+    /// run adds what is new.
+    #[arg(long, value_name = "DIR")]
+    out: PathBuf,
+}
+
+pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
+    let agent = || common.client("agent");
+    match command {
+        MissionCommand::New(it) => {
+            common.print_answered(&agent()?.propose_mission(&it.into()).await?, changed_text)
+        }
+        MissionCommand::Confirm(it) => person::confirm(&it, common).await,
+        MissionCommand::Answer(it) => person::answer(&it, common).await,
+        MissionCommand::Close(it) if it.ending().is_none() => person::close(&it, common).await,
+        MissionCommand::Verify(it) => {
+            it.log.iter().for_each(|it| output::keep_apart(it));
+            let (client, request) = (common.client("runner")?, it.into());
+            common.print(
+                &client.verify_mission(&request, DedicatedProcess).await?,
+                changed_text,
+            )
+        }
+        MissionCommand::Next { mission } => {
+            let mut answer = agent()?.next_step(mission).await?;
+            answer.command = answer.command.map(|it| common.repeat_dir(&it));
+            common.print(&answer, next_text)
+        }
+        MissionCommand::Show { mission } => {
+            common.print(&agent()?.mission(mission).await?, report_text)
+        }
+        MissionCommand::List => common.print(&agent()?.missions().await?, list_text),
+        MissionCommand::Export(Export { out }) => {
+            let client = common.client("operator")?;
+            common.print(&client.export_missions(&out).await?, exported_text)
+        }
+        other => {
+            let no_act = || Failure::new(ExitCode::Usage, "this command is no act of an agent");
+            let (AgentAct { mission, event_id }, act) = other.act().ok_or_else(no_act)?;
+            common.print(
+                &agent()?.act_on_mission(mission, &act, event_id).await?,
+                changed_text,
+            )
+        }
+    }
+}
+
+impl MissionCommand {
+    /// What the mission's agent does. `None` for all other commands.
+    pub(crate) fn act(self) -> Option<(AgentAct, Act)> {
+        Some(match self {
+            MissionCommand::Claim(it) => {
+                let claim = mission::Claim {
+                    commit: it.commit,
+                    file: it.file,
+                    absent: it.absent,
+                    note: it.note,
+                    used: it.used,
+                };
+                (it.act, Act::Claim(claim))
+            }
+            MissionCommand::Branch(it) => {
+                let branch = mission::Branch {
+                    cause: it.cause,
+                    kind: it.kind,
+                    parallel: it.parallel,
+                    amount: it.amount,
+                    contract: it.contract.into(),
+                };
+                (it.act, Act::Branch(Box::new(branch)))
+            }
+            MissionCommand::Resolve { act, branch, park } => (
+                act,
+                if park {
+                    Act::Park(branch)
+                } else {
+                    Act::Enter(branch)
+                },
+            ),
+            MissionCommand::Spend {
+                act,
+                amount,
+                purpose,
+            } => (act, Act::Spend(amount, purpose)),
+            MissionCommand::Assign { act, agent } => (act, Act::Assign(agent)),
+            MissionCommand::Close(it) => {
+                let ending = it.ending()?;
+                (it.act, ending)
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl From<New> for mission::New {
+    fn from(it: New) -> mission::New {
+        mission::New {
+            file: it.file,
+            renew: it.renew,
+            event_id: it.event_id,
+        }
+    }
+}
+
+impl From<ContractOptions> for mission::ContractOptions {
+    fn from(it: ContractOptions) -> mission::ContractOptions {
+        mission::ContractOptions {
+            command: it.command,
+            land: it.land,
+            read: it.read,
+            judge: it.judge,
+            claim: it.claim,
+            expected: it.expected,
+            place: it.place,
+            verifiers: it.verifiers,
+        }
+    }
+}
+
+impl From<Verify> for mission::Verify {
+    fn from(it: Verify) -> mission::Verify {
+        mission::Verify {
+            mission: it.mission,
+            repo: it.repo,
+            commit: it.commit,
+            log: it.log,
+            pass_env: it.pass_env,
+            time_limit: it.time_limit,
+            hosts: it.hosts,
+            folder: it.folder,
+            public: it.public,
+            authority: it.authority,
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! The texts of `redlatch mission`.
+
+use redlatch_client::answer::{
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, NextStep,
+};
+use redlatch_client::mission::show::{
+    CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, position, proof,
+};
+use redlatch_model::view::shorten;
+use redlatch_terminal::output;
+
+/// What people read about an ended mission until an operator has exported it.
+const RECORD_PENDING: &str = "human record pending";
+
+/// Most characters of a text in a table. JSON has the whole text.
+const TEXT_CHARS_MAX: usize = 80;
+
+pub(super) fn list_text(answer: &LiveMissions) -> String {
+    let rows: Vec<Vec<String>> = answer.missions.iter().map(row).collect();
+    let headings = ["MISSION", "PLACE", "PROVEN", "NEXT", "AGENT", "GOAL"];
+    let live = match rows.is_empty() {
+        true => "no live missions\n".to_owned(),
+        false => output::table(&headings, &rows),
+    };
+    match answer.pending_records.0 {
+        0 => live,
+        1 => format!("{live}{RECORD_PENDING}: 1 mission\n"),
+        more => format!("{live}{RECORD_PENDING}: {more} missions\n"),
+    }
+}
+
+fn row(it: &LiveMission) -> Vec<String> {
+    let place = match &it.queue {
+        Some(queue) => format!("queue {queue}"),
+        None if it.has_slot => "slot".to_owned(),
+        None => "draft".to_owned(),
+    };
+    vec![
+        it.mission.clone(),
+        place,
+        format!("{} of {}", it.proven_steps, it.total_steps),
+        with_stop(&it.next, it.stopped_by.as_deref()),
+        it.agent.clone(),
+        shorten(it.goal.clone(), TEXT_CHARS_MAX),
+    ]
+}
+
+fn with_stop(next: &str, stopped_by: Option<&str>) -> String {
+    match stopped_by {
+        Some(code) => format!("{next} (stopped: {code})"),
+        None => next.to_owned(),
+    }
+}
+
+pub(super) fn next_text(answer: &NextStep) -> String {
+    let mut pairs = vec![
+        ("mission", answer.mission.clone()),
+        ("goal", answer.goal.clone()),
+    ];
+    if let Some(contract) = &answer.contract {
+        pairs.extend([
+            ("position", position(contract)),
+            ("claim", contract.claim.clone()),
+            ("proof", proof(contract)),
+        ]);
+    }
+    let claimed = answer.claimed.iter().map(|it| ("claimed", it.clone()));
+    let declined = answer.declined.iter().map(|it| ("declined", it.clone()));
+    pairs.extend(claimed.chain(declined));
+    pairs.push((
+        "next",
+        with_stop(&answer.next, answer.stopped_by.as_deref()),
+    ));
+    let who = match answer.who.is_empty() {
+        true => "the journal".to_owned(),
+        false => answer.who.join(" or "),
+    };
+    pairs.push(("who", who));
+    if let Some(command) = &answer.command {
+        pairs.push(("command", command.clone()));
+    }
+    output::lines(&pairs)
+}
+
+pub(super) fn report_text(answer: &MissionReport) -> String {
+    let next = answer.next.as_deref().unwrap_or("nothing: it has ended");
+    let record = match answer.record.as_deref() {
+        Some("pending") => Some(RECORD_PENDING),
+        other => other,
+    };
+    let mut pairs = vec![
+        ("mission", answer.mission.clone()),
+        ("goal", answer.goal.clone()),
+        ("state", answer.state.clone()),
+        ("agent", answer.agent.clone()),
+    ];
+    if !answer.path.is_empty() {
+        pairs.push(("path", answer.path.join(" > ")));
+    }
+    pairs.push(("next", with_stop(next, answer.stopped_by.as_deref())));
+    pairs.extend(record.map(|it| ("record", it.to_owned())));
+    pairs.extend([
+        ("spent", format!("{} of {}", answer.spent, answer.budget)),
+        ("places", answer.places.join(", ")),
+    ]);
+    let contracts = output::table(&CONTRACT_HEADINGS, &contract_rows(answer, TEXT_CHARS_MAX));
+    let events = output::table(&EVENT_HEADINGS, &event_rows(answer, TEXT_CHARS_MAX));
+    format!("{}\n{contracts}\n{events}", output::lines(&pairs))
+}
+
+pub(super) fn changed_text(answer: &MissionChanged) -> String {
+    output::lines(&[
+        ("mission", answer.mission.id().to_string()),
+        ("result", answer.result.clone()),
+        ("event", answer.head.to_string()),
+    ])
+}
+
+pub(super) fn exported_text(answer: &ExportedMissions) -> String {
+    let written = match answer.missions.is_empty() {
+        true => "nothing new".to_owned(),
+        false => answer.missions.join(", "),
+    };
+    output::lines(&[
+        ("folder", answer.folder.clone()),
+        ("written", written),
+        ("records", answer.records.to_string()),
+        ("confirmed", answer.confirmed.to_string()),
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_client::answer::{Decimal, MissionContract};
+
+    use super::*;
+
+    fn live(stopped_by: &str) -> LiveMission {
+        LiveMission {
+            mission: "m7".to_owned(),
+            goal: "a p\u{430}rser\nm8 forged".to_owned(),
+            agent: "agent".to_owned(),
+            has_slot: true,
+            queue: None,
+            total_steps: Decimal(3),
+            proven_steps: Decimal(1),
+            next: "claim".to_owned(),
+            stopped_by: Some(stopped_by.to_owned()),
+        }
+    }
+
+    #[test]
+    fn lists_missions_and_escapes_their_goals() {
+        let list = |missions, pending| {
+            list_text(&LiveMissions {
+                missions,
+                pending_records: Decimal(pending),
+            })
+        };
+        let shown = list(vec![live("red_latched")], 0);
+        let words = [
+            "m7",
+            "slot",
+            "1 of 3",
+            "claim (stopped: red_latched)",
+            "p\\u{430}rser",
+        ];
+        assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
+        assert_eq!(shown.lines().count(), 2, "{shown}");
+        let ended = "no live missions\nhuman record pending: 2 missions\n";
+        assert_eq!(list(Vec::new(), 2), ended);
+    }
+
+    #[test]
+    fn says_who_must_act_and_what_proves_the_step() {
+        let contract = MissionContract {
+            step: Some(Decimal(2)),
+            branch: None,
+            kind: None,
+            cause: None,
+            state: "open".to_owned(),
+            phase: "work".to_owned(),
+            claim: "tests pass".to_owned(),
+            method: "command".to_owned(),
+            place: "demo".to_owned(),
+            target: "make test".to_owned(),
+            expected: "passed".to_owned(),
+            verifiers: vec!["runner".to_owned()],
+            proven: false,
+        };
+        let shown = next_text(&NextStep {
+            mission: "m7".to_owned(),
+            goal: "a parser".to_owned(),
+            next: "verify".to_owned(),
+            who: vec!["runner".to_owned()],
+            stopped_by: None,
+            contract: Some(contract),
+            claimed: Some("commit 1a2b".to_owned()),
+            declined: Some("alice: a test is missing".to_owned()),
+            command: None,
+        });
+        let words = [
+            "commit 1a2b",
+            "alice: a test is missing",
+            "step 2",
+            "command of make test in demo must give: passed",
+            "runner",
+        ];
+        assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
+    }
+}

@@ -1,0 +1,56 @@
+//! Answers about saved journals.
+
+use serde::{Deserialize, Serialize};
+
+use super::Decimal;
+
+/// `snapshot save` and `journal export`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct SavedJournal {
+    pub folder: String,
+    /// The name of the journal: its organism and its history.
+    pub origin: String,
+    pub leaves: Decimal,
+    /// Number of leaves that this run has added.
+    pub new_leaves: Decimal,
+    /// When the nodes signed the head over all leaves.
+    pub signed_at: String,
+    /// The nodes and witnesses that have signed it.
+    pub signers: Vec<String>,
+}
+
+/// `snapshot verify` and `journal verify`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct VerifiedJournal {
+    pub origin: String,
+    pub leaves: Decimal,
+    /// The digest of the state after all leaves.
+    pub digest: String,
+    pub signed_at: String,
+    pub signers: Vec<String>,
+}
+
+/// `journal replay`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ReplayedJournal {
+    pub leaves: Decimal,
+    /// The digest of the state after these leaves.
+    pub digest: String,
+}
+
+/// `snapshot list`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ListedJournals {
+    pub journals: Vec<ListedJournal>,
+}
+
+/// A saved journal. Without a valid head, only its name and the problem are known.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ListedJournal {
+    pub name: String,
+    pub leaves: Option<Decimal>,
+    pub history: Option<Decimal>,
+    pub signed_at: Option<String>,
+    /// What is wrong with it. `None` if all files are there.
+    pub problem: Option<String>,
+}

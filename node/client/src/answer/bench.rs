@@ -1,0 +1,172 @@
+//! JSON answers of `bench`. `deploy/bench.sh --record` stores the [`Comparison`], and docs/reference/performance.md shows it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Decimal;
+
+/// `bench append`, `read`, `verify`, `land` and `red`: one run of the load generator.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Bench {
+    /// What was measured, for example `append`.
+    pub operation: String,
+    pub clients: u16,
+    /// Planned operations per second. `None` if each client waited for its last answer.
+    pub rate: Option<f64>,
+    pub seconds: u32,
+    pub warmup_seconds: u32,
+    /// Successful operations.
+    pub operations: Decimal,
+    pub operations_per_second: f64,
+    /// The same number as `operations`. `None` if something else than appends was measured.
+    pub appends: Option<Decimal>,
+    pub appends_per_second: Option<f64>,
+    pub p50_ms: f64,
+    pub p90_ms: f64,
+    pub p99_ms: f64,
+    pub p999_ms: f64,
+    pub max_ms: f64,
+    /// Number of errors by code.
+    pub errors: BTreeMap<String, Decimal>,
+}
+
+/// `bench decide`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct DecisionTimes {
+    pub clients: u16,
+    /// Planned decisions per second. `None` if each client waited for its last decision.
+    pub rate: Option<f64>,
+    pub seconds: u32,
+    pub warmup_seconds: u32,
+    pub decisions: Decimal,
+    pub decisions_per_second: f64,
+    /// From the freeze to COMMIT, as the client sees it.
+    pub p50_ms: f64,
+    pub p90_ms: f64,
+    pub p99_ms: f64,
+    pub max_ms: f64,
+    /// Number of errors by code.
+    pub errors: BTreeMap<String, Decimal>,
+    pub cryptography_ms: f64,
+    pub verifier_sync_ms: f64,
+    pub journal_entry_ms: f64,
+    pub round_trip_ms: f64,
+    /// Cryptography, two syncs of a verifier and four journal entries.
+    pub parts_ms: f64,
+    /// `p50_ms` divided by `parts_ms`.
+    pub ratio: f64,
+}
+
+/// `bench recovery`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct RecoveryTimes {
+    /// From each kill to the next commit, ascending.
+    pub times_ms: Vec<f64>,
+    pub p50_ms: f64,
+    pub max_ms: f64,
+    pub lease_ms: f64,
+    pub election_max_ms: f64,
+    /// `max_ms` divided by the sum of `lease_ms` and `election_max_ms`.
+    pub ratio: f64,
+}
+
+/// `bench growth`: an organism after each tenfold growth of its journal.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GrowthReport {
+    /// Clients that measured `p99_ms`.
+    pub clients: u16,
+    pub points: Vec<GrowthPoint>,
+}
+
+/// The measurements at one size of the journal.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GrowthPoint {
+    /// Finished actions in the journal.
+    pub actions: Decimal,
+    /// Time to commit one entry.
+    pub p99_ms: f64,
+    /// Memory that a node has in RAM.
+    pub memory_bytes: Decimal,
+    /// Time from the start of a killed node until it is ready.
+    pub restart_ms: f64,
+    /// `None` if the node has stored no snapshot yet.
+    pub snapshot_bytes: Option<Decimal>,
+    pub snapshot_ms: Option<f64>,
+    /// Time to fetch the receipt of the first leaf.
+    pub proof_ms: f64,
+    pub disk_bytes_per_action: Decimal,
+    /// Leaves of an export that `journal verify` has checked.
+    pub verified_leaves: Decimal,
+    pub verified_per_second: Decimal,
+    /// The most memory that `journal verify` had in RAM.
+    pub verify_memory_bytes: Decimal,
+}
+
+/// `bench --beside`: redlatch compared with another system, and with its own targets.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Comparison {
+    /// The day of the measurement, in UTC.
+    pub date: String,
+    /// Version and SHA-256 of this executable.
+    pub build: String,
+    /// `release`, or `dev` for a build with debug assertions.
+    pub profile: String,
+    /// Name and version of the other system.
+    pub beside: String,
+    pub machine: Machine,
+    pub rows: Vec<ComparedRow>,
+    /// The single runs from which the first rows are computed, in their order.
+    pub runs: Vec<ComparedRun>,
+}
+
+/// The machine on which everything ran.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Machine {
+    pub processor: String,
+    pub memory: String,
+    pub system: String,
+    /// File system and device of the data folders.
+    pub disk: String,
+    /// Average load of the minute before the start.
+    pub load_before: f64,
+}
+
+/// One measure with its target.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ComparedRow {
+    pub measure: String,
+    /// Written after both values, for example ` ms`.
+    pub unit: String,
+    /// `None` if another command measures this.
+    pub measured: Option<f64>,
+    pub reference: Option<f64>,
+    /// What the value is compared with, for example `etcd`.
+    pub reference_name: String,
+    /// The measured value over the reference.
+    pub ratio: Option<f64>,
+    /// For example `≥ 0.9`. Empty if there is none.
+    pub target: String,
+    /// `None` without a ratio or without a target.
+    pub met: Option<bool>,
+    /// The command that measures this, if it takes longer than all other rows together.
+    pub command: String,
+}
+
+/// One run of the load generator on one of the two systems.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ComparedRun {
+    pub system: String,
+    /// Whether verifiers, sentinel and actuator worked meanwhile.
+    pub all_awake: bool,
+    pub clients: u16,
+    pub seconds: u32,
+    pub operations: Decimal,
+    pub operations_per_second: f64,
+    /// Without the processor time of the clients.
+    pub operations_per_cpu_second: f64,
+    pub p50_ms: f64,
+    pub p99_ms: f64,
+    /// Number of errors by kind.
+    pub errors: BTreeMap<String, Decimal>,
+}

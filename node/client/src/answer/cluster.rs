@@ -1,0 +1,236 @@
+//! JSON answers about an organism and its processes: `init`, `dev`, `status`, `node new`, `node rejoin`, `console`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::Decimal;
+
+/// `init --dev`: the new organism.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct CreatedOrganism {
+    pub folder: String,
+    pub organism: String,
+    /// Name of the organism's journal.
+    pub origin: String,
+    pub development: bool,
+}
+
+/// `dev`: all processes are ready.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Running {
+    pub ready: bool,
+    pub folder: String,
+    pub nodes: Vec<Process>,
+    /// Verifiers, actuator and sentinel.
+    pub parties: Vec<Process>,
+}
+
+/// `console`: the page is served.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Serving {
+    /// The address to open. It contains the key of a person's own console.
+    pub url: String,
+}
+
+/// A process started by `dev`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Process {
+    pub name: String,
+    pub role: String,
+    pub pid: u32,
+    pub log: String,
+    /// Listen addresses, by purpose.
+    #[serde(flatten)]
+    pub listen: BTreeMap<String, String>,
+}
+
+/// State of the whole organism.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// Nothing is stopped, a majority with a leader answers, and no needed party is known to be down.
+    Green,
+    /// Something is latched, frozen or held.
+    Stopped,
+    /// No majority answers, there is no leader, or a needed party is known to be down.
+    #[default]
+    Unavailable,
+}
+
+impl State {
+    /// The word in the text output.
+    pub fn word(self) -> &'static str {
+        match self {
+            State::Green => "green",
+            State::Stopped => "stopped",
+            State::Unavailable => "unavailable",
+        }
+    }
+}
+
+/// `status`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Status {
+    pub organism: String,
+    pub organism_name: String,
+    pub development: bool,
+    pub state: State,
+    /// The history of the journal. 0 until a recovery begins another one.
+    pub history: Decimal,
+    /// The act of the root that began the history. `None` in the first one.
+    pub begun_by: Option<Decimal>,
+    /// Age of the last backup on this machine. `None` if the configuration names no backup, or if there is none yet.
+    pub backup_age_ms: Option<Decimal>,
+    /// The autonomy mode in force: who may decide which actions.
+    pub mode: String,
+    pub autonomy_epoch: Decimal,
+    pub quorum_key_epoch: Decimal,
+    pub roster_epoch: Decimal,
+    pub constitution_epoch: Decimal,
+    pub feature_level: Decimal,
+    pub live_intents: Decimal,
+    pub live_transactions: Decimal,
+    /// Age of the last successful test of the stop path, by the clock of the most up-to-date node. `None` if no test
+    /// succeeded yet, or if the stop path is not tested.
+    pub stop_path_age_ms: Option<Decimal>,
+    /// Whether that test is recent enough for positive decisions.
+    pub stop_path_proven: bool,
+    /// Latches and freezes that stop something, for people.
+    pub stops: BTreeSet<String>,
+    pub rollbacks: Vec<PendingRollback>,
+    pub nodes: Vec<Node>,
+    /// The sentinel and the actuator.
+    pub parties: Vec<Pinned>,
+    /// Empty if the configuration has no address of a verifier.
+    pub verifiers: Vec<AskedVerifier>,
+    /// TLS certificates of the caller and of every process that answered.
+    pub certificates: Vec<Certificate>,
+    /// What operators should do next after an outage, or after a recovery.
+    pub hints: Vec<String>,
+}
+
+/// Whether a verifier answers.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AskedVerifier {
+    pub name: String,
+    /// Why it does not answer. Empty if it does.
+    pub note: String,
+}
+
+/// Expiry of a process's TLS certificate.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Certificate {
+    /// `role/name`.
+    pub holder: String,
+    /// Milliseconds since 1970.
+    pub expires_at_ms: Decimal,
+    /// What the operators must do about it, or empty.
+    pub note: String,
+}
+
+/// What the roster pins for a party.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Pins {
+    /// The party's signing key.
+    pub key: String,
+    /// Digest of the list of builds that the party may run.
+    pub builds: String,
+    /// Digest of the policy by which the party must judge.
+    pub policy: String,
+}
+
+/// What a pinned party says it runs, and whether that matches the roster.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Pinned {
+    pub name: String,
+    pub pins: Pins,
+    pub build_id: Option<String>,
+    /// Digest of the policy that the party uses.
+    pub policy: Option<String>,
+    /// `None` if the party did not answer.
+    pub as_pinned: Option<bool>,
+    /// What differs from the pins, or why the party did not answer.
+    pub note: String,
+}
+
+/// A rollback that a stop has ordered. It is shown until people reset the stop.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PendingRollback {
+    pub latch: Decimal,
+    pub intent: String,
+    pub resource: String,
+    /// `ordered`, `done`, `failed` or `outcome_unknown`.
+    pub state: String,
+}
+
+/// The status of a node, or why it did not answer.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Node {
+    pub name: String,
+    pub address: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unreachable: Option<String>,
+    /// Whether the node has missed a recovery. Nothing that it shows counts.
+    pub earlier_history: bool,
+    pub role: String,
+    /// The node's seat in its own latest roster.
+    pub standing: String,
+    /// The next membership change that Raft needs to match the roster, according to the leader.
+    pub membership: String,
+    pub leader: String,
+    pub term: Decimal,
+    pub last_log: Decimal,
+    pub applied: Decimal,
+    pub tree_size: Decimal,
+    /// Number of leaves that a majority of the nodes has signed.
+    pub cosigned_size: Decimal,
+    /// Number of leaves that enough witnesses have signed too.
+    pub witnessed_size: Decimal,
+    pub witnesses_missing: bool,
+    pub state_time_ms: Decimal,
+    pub clock_skew_ms: Decimal<i64>,
+    pub clock_fit: bool,
+    /// REDs that the node has received, but the journal has not latched yet.
+    pub held_reds: Decimal,
+    /// Why the node no longer signs the journal. Empty if it still does.
+    pub degraded: String,
+    /// What to do about the node's disk or archive folder. Empty if nothing.
+    pub disk: String,
+    pub build_id: String,
+    /// Digest of the replicated state, and the number of leaves that it covers.
+    pub state_digest: String,
+    pub state_digest_size: Decimal,
+}
+
+/// `found agree` and `found start`: who has agreed to the beginning of the journal.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct FoundingAnswer {
+    pub organism: String,
+    /// The fingerprint of the bundle.
+    pub bundle: String,
+    /// Who has agreed or begun, for example `person/anna`.
+    pub party: String,
+    /// Whether the journal has begun.
+    pub begun: bool,
+    /// Parties that have not agreed yet.
+    pub missing: Vec<String>,
+}
+
+/// `node new`: the new node. No roster names it yet.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct NewNode {
+    pub node: String,
+    pub number: Decimal,
+    /// Path of the node's configuration file.
+    pub config: String,
+}
+
+/// `node rejoin`: the node's return, as the journal recorded it.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct RejoinedNode {
+    pub node: String,
+    pub number: Decimal,
+    pub seat: String,
+    pub roster_epoch: Decimal,
+}

@@ -1,0 +1,57 @@
+//! JSON answers about the founding of a production organism: `enrol`, `found plan`, `found sign`.
+
+use serde::{Deserialize, Serialize};
+
+/// `enrol`: the keys and the public file of one party.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Enrolled {
+    /// Role and name, for example `node/n1`.
+    pub party: String,
+    /// The public file.
+    pub file: String,
+    /// A short text over the file's content, which two people compare by voice.
+    pub fingerprint: String,
+}
+
+/// `found plan`: the plan, and what it lacks.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct FoundingPlan {
+    pub file: String,
+    pub parties: Vec<EnrolledParty>,
+    /// What must change before the plan can be signed.
+    pub problems: Vec<String>,
+    pub warnings: Vec<String>,
+    /// The parties with hosts of their own.
+    pub hosts: Missing,
+    /// The failure domains of the hosts.
+    pub domains: Missing,
+    pub persons: Missing,
+}
+
+/// A party in a founding plan.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct EnrolledParty {
+    pub party: String,
+    pub fingerprint: String,
+}
+
+/// Whether the others can decide without a single one.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Missing {
+    /// Any single one of these may be missing.
+    pub may_be_missing: Vec<String>,
+    /// Without any one of these nothing is decided.
+    pub needed: Vec<String>,
+}
+
+/// `found sign`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct SignedFounding {
+    pub organism: String,
+    /// Public key of the root.
+    pub root: String,
+    /// The bundle, or the folder with the requests for certificates.
+    pub file: String,
+    /// What people compare when they install the bundle. `None` without a bundle.
+    pub fingerprint: Option<String>,
+}

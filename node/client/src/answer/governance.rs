@@ -1,0 +1,134 @@
+//! JSON answers about the current rules (`governance`, `key status`) and about acts of the offline root (`root draft`,
+//! `root sign`, `root bring`).
+
+use serde::{Deserialize, Serialize};
+
+use super::Decimal;
+
+/// `governance`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Governed {
+    /// The autonomy mode in force: who may decide which actions.
+    pub mode: String,
+    pub autonomy_epoch: Decimal,
+    pub constitution_epoch: Decimal,
+    pub roster_epoch: Decimal,
+    pub persons_required: Decimal,
+    pub nodes: Vec<GovernedNode>,
+    pub subjects: Vec<GovernedSubject>,
+    pub grants: Vec<GovernedGrant>,
+    pub human_keys: Vec<GovernedKey>,
+    pub grounds: Vec<GovernedGround>,
+    /// Who can decide about the organism.
+    pub deciders: Vec<GovernedDecider>,
+}
+
+/// `key status`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct KeyStatus {
+    /// 0 if there is no key.
+    pub quorum_key_epoch: Decimal,
+    /// Whether all four verifiers have confirmed that they hold a share of the key.
+    pub confirmed: bool,
+    pub roster_epoch: Decimal,
+    pub verifiers: Vec<SeatedVerifier>,
+}
+
+/// A verifier of the roster.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct SeatedVerifier {
+    pub verifier: String,
+    pub seat: Decimal,
+    pub domain: String,
+    pub vote_key: String,
+    /// Whether the other three verifiers could decide without this one.
+    pub may_be_down: bool,
+}
+
+/// A node of the roster.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GovernedNode {
+    pub node: String,
+    pub number: Decimal,
+    pub seat: String,
+}
+
+/// An enrolled subject.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GovernedSubject {
+    pub subject: String,
+    pub kind: String,
+    pub scopes: Vec<String>,
+    pub person: Option<String>,
+    pub revoked: bool,
+}
+
+/// A grant, and how many of its actions are used.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GovernedGrant {
+    pub grant: String,
+    pub subject: String,
+    pub tier: String,
+    pub mode: String,
+    pub actions: Vec<String>,
+    pub budget: Decimal,
+    pub committed: Decimal,
+    pub expires_at: String,
+}
+
+/// A person's key.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GovernedKey {
+    pub key: String,
+    pub person: String,
+    /// The device, as its owner named it.
+    pub device: String,
+    pub class: String,
+    /// `device-bound`, `synced` or `file`.
+    pub location: String,
+    pub revoked: bool,
+}
+
+/// A person who can approve, or who is the only one who can propose.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GovernedDecider {
+    pub person: String,
+    pub can_approve: bool,
+    /// Whether the others could still decide without this person.
+    pub may_be_absent: bool,
+    /// How many keys the person can approve with.
+    pub keys: Decimal,
+    /// Whether the loss of one device would lock the person out.
+    pub needs_second_key: bool,
+}
+
+/// A ground: a numbered reason why something is frozen until people reset it.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GovernedGround {
+    pub ground: Decimal,
+    pub cause: String,
+}
+
+/// `root draft`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct DraftedAct {
+    pub act: Decimal,
+    pub file: String,
+}
+
+/// `root sign`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct SignedAct {
+    pub act: Decimal,
+    /// Public key of the root.
+    pub by: String,
+    pub file: String,
+}
+
+/// `root bring`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct AppliedAct {
+    pub act: Decimal,
+    /// Digest of the safety kernel, the rules that only the root can change.
+    pub kernel: String,
+}

@@ -1,0 +1,92 @@
+//! JSON answers about one host: `doctor`, `certificate issue`, `certificate install`.
+
+use serde::{Deserialize, Serialize};
+
+use super::Decimal;
+
+/// `doctor`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Diagnosis {
+    pub folder: String,
+    /// Whether nothing is wrong.
+    pub healthy: bool,
+    /// The worst first.
+    pub troubles: Vec<Trouble>,
+    /// The processes that this host calls.
+    pub peers: Vec<AskedPeer>,
+}
+
+/// How urgent a finding is. The worst comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// Something does not work.
+    Broken,
+    /// A check could not run.
+    Unknown,
+    /// Something works, but will stop working unless people act.
+    Soon,
+}
+
+impl Severity {
+    /// The word in the text output.
+    pub fn word(self) -> &'static str {
+        match self {
+            Severity::Broken => "broken",
+            Severity::Unknown => "unknown",
+            Severity::Soon => "soon",
+        }
+    }
+}
+
+/// One finding, with one next step.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Trouble {
+    pub severity: Severity,
+    /// The configuration or the peer that it is about.
+    pub place: String,
+    pub what: String,
+    pub next: String,
+}
+
+/// A process that this host calls.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct AskedPeer {
+    /// `role/name`.
+    pub name: String,
+    pub address: String,
+    /// Whether it answered, and both ends accepted each other's certificates.
+    pub answered: bool,
+    /// SHA-256 of its program, if it says so.
+    pub build_id: Option<String>,
+    /// Its clock minus the clock of this host, if it says so.
+    pub clock_skew_ms: Option<Decimal<i64>>,
+}
+
+/// `certificate issue`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct IssuedCertificates {
+    pub certificates: Vec<IssuedCertificate>,
+}
+
+/// A certificate for one party.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct IssuedCertificate {
+    pub party: String,
+    /// Fingerprint of the party's enrolment. Its host must show the same one.
+    pub fingerprint: String,
+    pub file: String,
+}
+
+/// `certificate install`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct InstalledCertificate {
+    /// `role/name`.
+    pub holder: String,
+    /// The replaced files.
+    pub files: Vec<String>,
+    /// Milliseconds since 1970.
+    pub expires_at_ms: Decimal,
+    /// Commands that make the running processes use it.
+    pub reload: Vec<String>,
+}

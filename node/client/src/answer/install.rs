@@ -1,0 +1,20 @@
+//! The answer of `redlatch install`.
+
+use serde::{Deserialize, Serialize};
+
+/// `install`: the files of one party on its host.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct InstalledParty {
+    /// Role and name, for example `node/n1`.
+    pub party: String,
+    pub organism: String,
+    /// Fingerprint of the bundle.
+    pub fingerprint: String,
+    pub folder: String,
+    /// Files that this run has written, relative to the folder. Empty for a repeat.
+    pub written: Vec<String>,
+    /// Configuration files that a person has changed. The new version is beside each, with the ending `.new`.
+    pub kept: Vec<String>,
+    /// Whether the process accepts its configuration. `None` if the program is not on this host.
+    pub checked: Option<bool>,
+}

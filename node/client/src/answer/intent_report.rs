@@ -1,0 +1,97 @@
+//! The JSON answer of `intent show`: what happened to an intent, and why.
+
+use serde::{Deserialize, Serialize};
+
+use super::Leaf;
+
+/// `intent show`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct IntentReport {
+    pub intent: String,
+    /// The outcome in one word, as listed in docs/reference/output.md.
+    pub state: String,
+    /// The outcome in a sentence.
+    pub summary: String,
+    pub action: String,
+    pub resource: String,
+    /// The requested change, in a few words.
+    pub change: String,
+    pub proposer: String,
+    pub executor: Option<String>,
+    pub decision: Decision,
+    /// What the verifiers advise the persons who decide. Not proven.
+    pub advice: Vec<Advice>,
+    /// What a decision still needs. Empty once the intent is decided.
+    pub missing: Vec<String>,
+    /// What the reader can do next, if anything.
+    pub next: Option<String>,
+    pub leaves: Vec<IntentLeaf>,
+}
+
+/// A leaf about the intent, and whether a receipt proves it.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct IntentLeaf {
+    pub proven: bool,
+    #[serde(flatten)]
+    pub leaf: Leaf,
+}
+
+/// The decision, or its current state.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Decision {
+    /// `HUMAN`, `POLICY` or `AGENT_QUORUM`.
+    pub decided_by: String,
+    /// Whether a receipt proves the decision. Otherwise one node reported it.
+    pub proven: bool,
+    pub sentinel: Sentinel,
+    pub votes: Vec<Vote>,
+    /// The verifiers whose shares form the group signature.
+    pub signers: Vec<String>,
+    /// The persons who approved.
+    pub approvers: Vec<String>,
+    /// The policy clauses that allowed the action.
+    pub clauses: Vec<String>,
+    /// Refusal code that currently prevents the decision.
+    pub refusal: Option<String>,
+    pub notes: Vec<String>,
+}
+
+/// The sentinel's verdict.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Sentinel {
+    /// `GREEN` or `WITHHELD`. `None` until the sentinel answers.
+    pub verdict: Option<String>,
+    pub reason: String,
+}
+
+/// The vote of one verifier.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Vote {
+    pub verifier: String,
+    pub failure_domain: String,
+    /// The state of the vote in one word, as listed in docs/reference/output.md.
+    pub state: String,
+    /// `APPROVE` or `REJECT`, once the vote is opened.
+    pub verdict: Option<String>,
+    /// Refusal code, if the verifier refused to vote.
+    pub refusal: Option<String>,
+    pub findings: Vec<Finding>,
+}
+
+/// What one verifier would vote on an intent that persons decide.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Advice {
+    pub verifier: String,
+    pub failure_domain: String,
+    /// `APPROVE` or `REJECT`.
+    pub verdict: String,
+    pub findings: Vec<Finding>,
+}
+
+/// The findings of one evaluator.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Finding {
+    pub evaluator: String,
+    pub verdict: String,
+    pub sentences: Vec<String>,
+}

@@ -1,0 +1,237 @@
+//! One type for each answer. With `-o json` the tool prints it as it is.
+//!
+//! 64-bit integers are always strings in JSON, because many readers round large numbers from 2^53 on (RFC 8259 §6).
+//! These are epochs, positions, sizes and times of the journal, and their type is [`Decimal`]. List lengths, exit codes
+//! and process ids have at most 32 bits and are numbers, as are fractions. So the JSON type of a field never depends on
+//! its value. docs/reference/output.md describes the format.
+//!
+//! Only an [`Answer`] can be printed. The list at the end of this file names every answer, and the tests check each
+//! one.
+
+#![expect(
+    missing_docs,
+    reason = "docs/reference/output.md describes the members"
+)]
+
+mod backup;
+mod bench;
+mod cluster;
+mod event;
+mod founding;
+mod governance;
+mod host;
+mod install;
+mod intent;
+mod intent_report;
+mod mission;
+mod receipt;
+mod recovery;
+mod stop;
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+pub use backup::{ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, VerifiedJournal};
+pub use bench::{
+    Bench, ComparedRow, ComparedRun, Comparison, DecisionTimes, GrowthPoint, GrowthReport, Machine,
+    RecoveryTimes,
+};
+pub use cluster::{
+    AskedVerifier, Certificate, CreatedOrganism, FoundingAnswer, NewNode, Node, PendingRollback,
+    Pinned, Pins, Process, RejoinedNode, Running, Serving, State, Status,
+};
+pub use event::{EventView, Leaf};
+pub use founding::{Enrolled, EnrolledParty, FoundingPlan, Missing, SignedFounding};
+pub use governance::{
+    AppliedAct, DraftedAct, Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey,
+    GovernedNode, GovernedSubject, KeyStatus, SeatedVerifier, SignedAct,
+};
+pub use host::{
+    AskedPeer, Diagnosis, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity,
+    Trouble,
+};
+pub use install::InstalledParty;
+pub use intent::{
+    Approved, Attested, Claimed, CreatedAuthenticator, Declined, EnrolledPasskeys, GateClaim,
+    GateClaims, GateIdentity, Installed, Landed, Level, LiveIntent, LiveIntents, NewKey,
+    OpenClaims, Proposed, Reported, Submitted,
+};
+pub use intent_report::{Advice, Decision, Finding, IntentLeaf, IntentReport, Sentinel, Vote};
+pub use mission::{
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent,
+    MissionReport, NextStep,
+};
+pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
+pub use recovery::{Collected, RestoredStores};
+pub use stop::{Cause, Hold, Latch, Outbox, OutboxEntry, Raised, Readings, Rollback, Stop, View};
+
+/// A 64-bit integer that is a decimal string in JSON. Only the shortest decimal form is read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Decimal<T = u64>(pub T);
+
+impl From<u64> for Decimal {
+    fn from(number: u64) -> Decimal {
+        Decimal(number)
+    }
+}
+
+impl<T: fmt::Display> fmt::Display for Decimal<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl<T: fmt::Display> Serialize for Decimal<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&self.0)
+    }
+}
+
+impl<'de, T: FromStr + fmt::Display> Deserialize<'de> for Decimal<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let number = text.parse().ok().filter(|it: &T| it.to_string() == text);
+        let number = number.ok_or_else(|| D::Error::custom("expected an integer as decimal text"));
+        number.map(Decimal)
+    }
+}
+
+/// The length of a list as a 32-bit number.
+pub fn count(length: usize) -> u32 {
+    u32::try_from(length).unwrap_or(u32::MAX)
+}
+
+/// An answer that the tool can print as JSON.
+pub trait Answer: Serialize {}
+
+/// Implements [`Answer`] for each type, and lets the tests visit all of them.
+macro_rules! answers {
+    ($($answer:ident),* $(,)?) => {
+        $(impl Answer for $answer {})*
+
+        #[cfg(test)]
+        fn visit_all(visitor: &mut impl tests::Visitor) {
+            $(visitor.visit::<$answer>(stringify!($answer));)*
+        }
+    };
+}
+
+answers![
+    AppliedAct,
+    Approved,
+    Attested,
+    Comparison,
+    Bench,
+    Claimed,
+    Collected,
+    DecisionTimes,
+    Declined,
+    Diagnosis,
+    DraftedAct,
+    CreatedAuthenticator,
+    Enrolled,
+    EnrolledPasskeys,
+    ExportedMissions,
+    FoundingPlan,
+    Governed,
+    GrowthReport,
+    Installed,
+    InstalledParty,
+    InstalledCertificate,
+    Invalid,
+    IssuedCertificates,
+    KeyStatus,
+    Landed,
+    Leaf,
+    Level,
+    ListedJournals,
+    LiveIntents,
+    LiveMissions,
+    MissionChanged,
+    MissionReport,
+    NextStep,
+    CreatedOrganism,
+    FoundingAnswer,
+    NewKey,
+    NewNode,
+    OpenClaims,
+    PolicyUpdated,
+    GateClaims,
+    GateIdentity,
+    Proof,
+    Proposed,
+    Raised,
+    Readings,
+    RecoveryTimes,
+    ReplayedJournal,
+    Reported,
+    RejoinedNode,
+    RestoredStores,
+    Running,
+    IntentReport,
+    SavedJournal,
+    Serving,
+    SignedAct,
+    SignedFounding,
+    Status,
+    Stop,
+    Submitted,
+    Valid,
+    VerifiedJournal,
+];
+
+/// An answer as one line of JSON.
+pub fn json<T: Answer>(answer: &T) -> String {
+    // Cannot fail: all answers have string keys.
+    serde_json::to_string(answer).unwrap_or_else(|error| format!("{{\"error\":\"{error}\"}}"))
+}
+
+/// Writes an id as its text, and reads it back.
+mod as_text {
+    use super::*;
+
+    pub(super) fn serialize<S: Serializer>(
+        id: &impl fmt::Display,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(id)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: FromStr<Err: fmt::Display>>(
+        deserializer: D,
+    ) -> Result<T, D::Error> {
+        String::deserialize(deserializer)?
+            .parse()
+            .map_err(D::Error::custom)
+    }
+}
+
+/// Writes the number of a mission as `m7`, and reads it back.
+mod as_mission {
+    use redlatch_types::MissionNumber;
+
+    use super::*;
+
+    pub(super) fn serialize<S: Serializer>(
+        number: &MissionNumber,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&number.id())
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<MissionNumber, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let number = text.strip_prefix('m').and_then(|it| it.parse().ok());
+        number
+            .map(MissionNumber)
+            .ok_or_else(|| D::Error::custom("expected a mission such as m7"))
+    }
+}
+
+#[cfg(test)]
+mod tests;

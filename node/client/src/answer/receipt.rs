@@ -1,0 +1,56 @@
+//! JSON answers about receipts and trust policies: `receipt get`, `receipt verify`, `trust-policy update`.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Decimal, EventView};
+
+/// `receipt get`: the text of the receipt file.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Proof {
+    pub receipt: String,
+}
+
+/// `receipt verify`: a valid receipt.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Valid {
+    pub valid: bool,
+    /// Always `history only`: a receipt does not show whether anything is stopped now.
+    pub proves: String,
+    /// Name of the journal.
+    pub origin: String,
+    pub position: Decimal,
+    pub tree_size: Decimal,
+    /// Root hash of the journal's tree.
+    pub root: String,
+    /// RFC 3339 in UTC.
+    pub seen_at: String,
+    /// Whose signatures the policy required: `nodes` or `quorum`.
+    pub group: String,
+    #[serde(flatten)]
+    pub event_view: EventView,
+}
+
+/// `receipt verify`: an invalid receipt, or one that does not meet the policy. The exit code says which.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Invalid {
+    pub valid: bool,
+    pub reason: String,
+}
+
+/// `trust-policy update`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct PolicyUpdated {
+    /// Path of the policy file.
+    pub policy: String,
+    /// The history of the journal whose receipts the policy accepts.
+    pub history: Decimal,
+    pub roster_epoch: Decimal,
+    /// Whether the policy in the file changed.
+    pub changed: bool,
+    /// The node names, and how many of them must sign.
+    pub nodes: String,
+    /// The witness names, and how many of them must sign. Empty in a policy without witnesses.
+    pub witnesses: String,
+    pub added: Vec<String>,
+    pub removed: Vec<String>,
+}

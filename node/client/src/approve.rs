@@ -1,0 +1,288 @@
+//! A person approves or declines a frozen intent with their software authenticator.
+//!
+//! ```text
+//!   Question ─▶ shown ─▶ yes? ─▶ assertion ─▶ leader ─┬─▶ approved: wait for the outcome
+//!                                                     └─▶ declined: done
+//! ```
+//!
+//! A challenge is the text that one person must sign for one intent. The journal issues it.
+//!
+//! The calls do not trust the nodes. [`person`] verifies intent and challenge with the trust policy, and renders
+//! the text itself. The authenticator signs exactly that text. The caller shows it to the person.
+
+pub mod decline;
+pub mod person;
+pub mod reason;
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::development::authenticator::SoftAssertion;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_proto::v1::support_request::Support;
+use redlatch_types::event::Event;
+use redlatch_types::records::{HumanApprovalV1, HumanKeyV1, SovereignActionIntentV1, Text};
+use redlatch_types::{ChallengeId, Digest, EventId, IntentDigest, Refusal, SubjectId};
+
+use crate::answer::{Advice, Approved};
+use crate::authenticator;
+use crate::client::request::Content;
+use crate::client::{Client, TIME_LIMIT_MAX};
+use crate::failure::{Failure, refused};
+use crate::intent::cause::check_approvable;
+use crate::intent::report::fetch_advice;
+use crate::intent::watch::{Completion, Watch};
+use crate::progress::Progress;
+use person::{Answer, Person, Question, Recorded};
+
+/// How often the approval is sent again while other approvals are missing. Below the feature level at which the
+/// journal records approvals, a new leader does not have it.
+const RESEND_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A person's approval of an intent.
+#[derive(Clone, Debug)]
+pub struct Approve {
+    /// The intent to approve.
+    pub intent: IntentDigest,
+    /// How long to wait until the intent takes effect.
+    pub wait: Duration,
+    /// Event id of an earlier attempt: continue with the challenge that it opened.
+    pub event_id: Option<EventId>,
+}
+
+/// Shows the person a proven question and the verifiers' advice. Returns whether the person wants to sign.
+pub trait Confirm: FnOnce(&Question, &[Advice]) -> Result<bool, Failure> {}
+
+impl<F: FnOnce(&Question, &[Advice]) -> Result<bool, Failure>> Confirm for F {}
+
+impl Client {
+    /// Approves an intent if `confirm` agrees, and waits until the intent takes effect.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses the approval, or if the intent does not take effect in time.
+    pub async fn approve(
+        &self,
+        request: &Approve,
+        confirm: impl Confirm,
+    ) -> Result<Approved, Failure> {
+        let client = &self.for_call().await?;
+        let answer = approve(client, request, confirm).await;
+        answer.map_err(|it| client.with_event_id(it))
+    }
+}
+
+async fn approve(
+    client: &Client,
+    request: &Approve,
+    confirm: impl Confirm,
+) -> Result<Approved, Failure> {
+    let decider = Decider::new(client).await?;
+    let intent = fetch_intent(client, request.intent).await?;
+    check_approvable(client, request.intent, &intent).await?;
+    let content = Content::of("approve").text("intent", request.intent);
+    let question = decider
+        .question(request.intent, request.event_id, content)
+        .await?;
+    if !confirm(&question, &fetch_advice(client, request.intent).await)? {
+        let text = "not approved: nothing was signed";
+        return Err(Failure::new(ExitCode::Refused, text));
+    }
+    let answer = Answer::Approve;
+    let assertion = decider.sign(&question, &answer)?;
+    let approval = question.support(&answer, &decider.key, assertion);
+    let until = Monotonic::now().plus(request.wait.min(TIME_LIMIT_MAX));
+    decider.send_approval(&question, &approval, until).await?;
+    let completion = decider.wait(request.intent, &approval, until).await?;
+    Ok(Approved {
+        intent: request.intent.to_string(),
+        approver: question.challenge.approver_subject_id.to_string(),
+        challenge: question.challenge.id().to_string(),
+        stage: completion.word().to_owned(),
+        position: completion.position().into(),
+    })
+}
+
+/// The intent in a proven freeze.
+///
+/// # Errors
+/// [`Failure`] if no node proves it.
+pub async fn fetch_intent(
+    client: &Client,
+    digest: IntentDigest,
+) -> Result<SovereignActionIntentV1, Failure> {
+    let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
+    match client.proven(at).await?.0 {
+        Event::Frozen(found, _, intent, _) if found == digest && intent.digest() == digest => {
+            Ok(*intent)
+        }
+        other => Err(unexpected_answer(&other)),
+    }
+}
+
+fn unexpected_answer(event: &Event) -> Failure {
+    let text = format!("unexpected leaf from a node: {}", event.word());
+    Failure::new(ExitCode::Error, text)
+}
+
+/// A person who decides with the key of their software authenticator.
+pub struct Decider<'a> {
+    client: &'a Client,
+    person: Person<'a>,
+    key: HumanKeyV1,
+}
+
+impl<'a> Decider<'a> {
+    /// The person of the client's authenticator.
+    ///
+    /// # Errors
+    /// [`Failure`] if the person has no enrolled authenticator.
+    pub async fn new(client: &'a Client) -> Result<Decider<'a>, Failure> {
+        let person = Person::new(client).await?;
+
+        let (owner, credential_id) = authenticator::identity(client.authenticator()?)?;
+        let key = person.in_force().human_keys.iter().find(|key| {
+            key.subject_id == owner
+                && key.credential_id.0 == credential_id
+                && key.revoked_at_optional.is_none()
+        });
+        let key = key.cloned().ok_or_else(|| {
+            let text =
+                format!("this authenticator's key is not enrolled for {owner}, or is revoked");
+            Failure::new(ExitCode::Refused, text)
+                .hint("enrol it with redlatch propose key enrol; persons must approve that")
+        })?;
+        Ok(Decider {
+            client,
+            person: person.with_name(owner),
+            key,
+        })
+    }
+
+    /// Gets the question of a new request, or that of an earlier attempt.
+    async fn question(
+        &self,
+        intent: IntentDigest,
+        event_id: Option<EventId>,
+        content: Content,
+    ) -> Result<Question, Failure> {
+        let digest = content.digest()?;
+        let (request, first) = self.person.request(event_id, digest).await?;
+        match first {
+            None => self.person.question(intent, &request).await,
+            Some(_) => self.person.earlier_question(intent, &request).await,
+        }
+    }
+
+    /// Signs the answer with the authenticator.
+    fn sign(&self, question: &Question, answer: &Answer) -> Result<SoftAssertion, Failure> {
+        let relying_party = self.relying_party()?;
+        if !self
+            .person
+            .keys(question.intent.action)
+            .contains(&&self.key)
+        {
+            return Err(refused(Refusal::ApproverExcluded));
+        }
+        self.ask_authenticator(relying_party, &question.to_sign(answer))
+    }
+
+    /// Signs a value that is not about an intent. The value is its own challenge, and the journal judges the key.
+    ///
+    /// # Errors
+    /// [`Failure`] if the authenticator cannot be used.
+    pub(crate) fn sign_value(&self, value: &Digest) -> Result<HumanApprovalV1, Failure> {
+        let assertion = self.ask_authenticator(self.relying_party()?, value)?;
+        Ok(person::record(ChallengeId(*value), &self.key, assertion))
+    }
+
+    /// The person who decides.
+    pub fn name(&self) -> &SubjectId {
+        self.person.name()
+    }
+
+    /// The relying party for which the key was made, and an origin of it.
+    fn relying_party(&self) -> Result<(&Text, &Text), Failure> {
+        let constitution = &self.person.in_force().constitution;
+        let relying_party = constitution.relying_party_of(&self.key);
+        let with_origin = relying_party.and_then(|(id, origins)| Some((id, origins.first()?)));
+        with_origin.ok_or_else(|| {
+            let text = "the constitution lists no origin for this authenticator's key";
+            Failure::new(ExitCode::Refused, text)
+                .hint("add one with redlatch propose constitution, or approve with another key")
+        })
+    }
+
+    fn ask_authenticator(
+        &self,
+        (rp_id, origin): (&Text, &Text),
+        value: &Digest,
+    ) -> Result<SoftAssertion, Failure> {
+        let file = self.client.authenticator()?;
+        authenticator::answer(file, rp_id.as_str(), origin.as_str(), value)
+    }
+
+    /// Sends the approval to the leader.
+    async fn send_approval(
+        &self,
+        question: &Question,
+        approval: &Support,
+        until: Monotonic,
+    ) -> Result<(), Failure> {
+        let response = match self.person.submit(approval.clone(), until).await? {
+            Ok(Recorded {
+                persons, required, ..
+            }) => {
+                self.client.report(Progress::Approved { persons, required });
+                return Ok(());
+            }
+            Err(response) => response,
+        };
+        let decision = IndexKey::Authorized(question.digest);
+        match response.refusal.parse::<Refusal>() {
+            // Other approvals were enough. Continue, and report their result.
+            Ok(Refusal::UnknownChallenge | Refusal::AlreadySpent)
+                if self.person.find(&decision).await.is_some() =>
+            {
+                self.client
+                    .reporter()
+                    .notice("other persons have already approved this intent");
+                Ok(())
+            }
+            // An earlier attempt with the same event id has answered the challenge.
+            Ok(Refusal::AlreadySpent) => {
+                self.client
+                    .reporter()
+                    .notice("this challenge is answered already: waiting for the decision");
+                Ok(())
+            }
+            _ => Err(reason::failure(&response, &self.key.id())),
+        }
+    }
+
+    /// Waits until the intent takes effect. Meanwhile, sends the approval again and again.
+    async fn wait(
+        &self,
+        intent: IntentDigest,
+        approval: &Support,
+        until: Monotonic,
+    ) -> Result<Completion, Failure> {
+        let mut watch = Watch::new(self.client, intent).await?;
+        tokio::select! {
+            biased;
+            completion = watch.await_effect(until) => completion,
+            never = self.resend(approval) => match never {},
+        }
+    }
+
+    async fn resend(&self, approval: &Support) -> Infallible {
+        loop {
+            world::sleep(RESEND_INTERVAL).await;
+            // The leader refuses it once a decision exists. The journal then shows the outcome.
+            let sent = self.client.nodes.support(approval.clone(), RESEND_INTERVAL);
+            let _ = sent.await;
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! A person declines a frozen intent, and signs the reason.
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::Monotonic;
+use redlatch_types::records::Text;
+use redlatch_types::{EventId, IntentDigest};
+
+use super::person::Answer;
+use super::{Confirm, Decider};
+use crate::answer::Declined;
+use crate::client::Client;
+use crate::client::request::Content;
+use crate::failure::Failure;
+use crate::intent::report::fetch_advice;
+
+/// Accepts a text that is not empty and can be signed as it is.
+pub fn reason(text: &str) -> Result<Text, String> {
+    match text.trim() {
+        "" => Err("say why you decline, so that others know what to change".to_owned()),
+        text => Text::new(text).map_err(|error| error.to_string()),
+    }
+}
+
+/// What a person reads after their decline. `ended` says whether the intent has ended.
+pub fn what_follows(ended: bool) -> &'static str {
+    match ended {
+        true => "the intent has ended, because too few persons remain who could approve it",
+        false => "other persons can still approve it",
+    }
+}
+
+/// A person's no to an intent.
+#[derive(Clone, Debug)]
+pub struct Decline {
+    /// The intent to decline.
+    pub intent: IntentDigest,
+    /// Why the person declines. The proposer sees it.
+    pub reason: Text,
+    /// Event id of an earlier attempt: continue with the challenge that it opened.
+    pub event_id: Option<EventId>,
+}
+
+impl Client {
+    /// Declines an intent if `confirm` agrees. The intent ends if too few persons remain.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses it, or if no node answers.
+    pub async fn decline(
+        &self,
+        request: &Decline,
+        confirm: impl Confirm,
+    ) -> Result<Declined, Failure> {
+        let client = &self.for_call().await?;
+        let answer = decline(client, request, confirm).await;
+        answer.map_err(|it| client.with_event_id(it))
+    }
+}
+
+async fn decline(
+    client: &Client,
+    arguments: &Decline,
+    confirm: impl Confirm,
+) -> Result<Declined, Failure> {
+    let Decline {
+        intent,
+        reason,
+        event_id,
+    } = arguments;
+    let decider = Decider::new(client).await?;
+    let content = Content::of("decline")
+        .text("intent", intent)
+        .text("reason", reason);
+    let question = decider.question(*intent, *event_id, content).await?;
+    if !confirm(&question, &fetch_advice(client, *intent).await)? {
+        let text = "not declined: nothing was signed";
+        return Err(Failure::new(ExitCode::Refused, text));
+    }
+    let answer = Answer::Decline(arguments.reason.clone());
+    let assertion = decider.sign(&question, &answer)?;
+    let until = Monotonic::now().plus(client.deadline());
+    let sent = decider
+        .person
+        .send(&question, &answer, &decider.key, assertion, until);
+    let recorded = sent.await?;
+    Ok(Declined {
+        intent: arguments.intent.to_string(),
+        person: decider.person.name().to_string(),
+        reason: arguments.reason.to_string(),
+        ended: recorded.ended,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_decline_needs_a_reason_that_can_be_signed() {
+        assert_eq!(
+            reason(" too late ").map(|it| it.to_string()),
+            Ok("too late".to_owned())
+        );
+        for text in ["", "  ", "two\nlines"] {
+            assert!(reason(text).is_err(), "{text:?}");
+        }
+    }
+}

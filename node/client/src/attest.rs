@@ -1,0 +1,617 @@
+//! Runs a command on exactly one commit, and signs the result as a gate receipt.
+//!
+//! ```text
+//!   repository ──fetch by id──▶ new clone, hashed again ──checkout──▶ command, cleared environment
+//!                                                                       │ log, exit code, times
+//!                          signed receipt ◀── runner's key ◀────────────┘
+//! ```
+//!
+//! The new clone contains only this commit: no hooks, filters, submodules or other refs. Its files are byte for byte
+//! those of the commit. The command is not sandboxed: it runs with all rights of the caller. So runners need hosts of
+//! their own.
+
+mod checkout;
+mod children;
+mod pipes;
+mod shell;
+pub mod source;
+
+use std::fs::{self, File};
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, Destination};
+use redlatch_link::{build_id, world};
+use redlatch_types::records::{
+    ActorKind, ContractV1, GateFindingsV1, GateReceiptV1, GateVerdict, GitRef, LandPayload, Text,
+};
+use redlatch_types::{Bytes, Canonical, Digest, Name};
+use rustix::process::Pid;
+
+use crate::answer::Attested;
+use crate::client::{Client, Signer, random};
+use crate::environment;
+use crate::failure::{Failure, Unsuccessful, usage};
+use crate::git::ObjectId;
+use crate::limits::bounded;
+use crate::progress::{Progress, Reporter};
+use children::Children;
+use pipes::{FailedWriter, Script};
+
+pub use pipes::check_passable;
+
+/// Maximum size of the log. A command that writes more is stopped.
+const LOG_BYTES_MAX: u64 = 256 << 20;
+/// How often the log's size is checked.
+const LOG_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The exit code by which a shell reports SIGPIPE.
+const BROKEN_PIPE: u8 = 141;
+/// PATH for the command, if the caller has none.
+const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
+
+/// What to run, on which commit, and where to write the results.
+#[derive(Clone, Debug)]
+pub struct Attest {
+    /// Path or URL of a repository that contains the commit.
+    pub repo: String,
+    /// The repository's name in grants. Not needed if the runner may use only one repository.
+    pub repository: Option<Name>,
+    /// The commit: its full id, or a name in that repository such as HEAD or main.
+    pub commit: String,
+    /// The command, run by /bin/sh. It does not pass if a command inside a pipe fails.
+    pub command: String,
+    /// Name of this check, which policies can require.
+    pub gate_id: Name,
+    /// Version of the check.
+    pub spec_version: String,
+    /// Version of the runner's key.
+    pub key_version: u64,
+    /// Text that the log must contain. Otherwise the result is that nothing was checked.
+    pub expect: Option<String>,
+    /// Environment variables to pass to the command. All others are removed.
+    pub pass_env: Vec<String>,
+    /// How long the command may run, in seconds.
+    pub time_limit: u64,
+    /// File for the signed receipt; `-` is standard output.
+    pub out: PathBuf,
+    /// File for the full log; `-` is standard output. Default: beside the receipt, with the ending .log.
+    pub log: Option<PathBuf>,
+    /// What the receipt refers to.
+    pub evidence_refs: Vec<Digest>,
+}
+
+/// The caller's word that its process does nothing but one check.
+///
+/// A check adopts the orphans of its command, kills all new child processes at its end, and handles SIGINT, SIGTERM,
+/// SIGQUIT and SIGHUP from then on. A program with other work runs each check in a process of its own.
+#[derive(Clone, Copy, Debug)]
+pub struct DedicatedProcess;
+
+impl Attest {
+    /// The run that a mission's contract asks for. Its receipt refers to `reference`, which stands for the contract.
+    /// The run passes `pass_env` and may take `time_limit` seconds. An agent chose the command, so no policy may
+    /// require a check named `gate_id`.
+    pub(crate) fn of_contract(
+        contract: &ContractV1,
+        reference: Digest,
+        gate_id: Name,
+        repo: &str,
+        commit: &str,
+        pass_env: &[String],
+        time_limit: u64,
+    ) -> Attest {
+        Attest {
+            repo: repo.to_owned(),
+            repository: Some(contract.place.clone()),
+            commit: commit.to_owned(),
+            command: contract.target.to_string(),
+            gate_id,
+            spec_version: "1".to_owned(),
+            key_version: 1,
+            expect: None,
+            pass_env: pass_env.to_vec(),
+            time_limit,
+            out: PathBuf::new(),
+            log: None,
+            evidence_refs: vec![reference],
+        }
+    }
+}
+
+/// How the command ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum CommandEnd {
+    /// The command ended by itself.
+    Exit(ExitStatus),
+    /// The shell reported success, but a command inside a pipe had failed.
+    FailedInPipe(FailedWriter),
+    /// The command was stopped at its time limit, in seconds.
+    TimeLimit(u64),
+    /// The log had this many bytes, which is too large.
+    LogLimit(u64),
+}
+
+/// The result of a check.
+pub struct Checked {
+    /// The receipt, which is not signed yet.
+    pub receipt: GateReceiptV1,
+    /// How to change the command or its options, if that may make the check pass.
+    advice: Option<String>,
+}
+
+impl Checked {
+    /// Checks that the command has passed.
+    ///
+    /// # Errors
+    /// [`Failure`] with the findings and the name of the log.
+    pub fn passed(&self, log: &Path) -> Result<(), Failure> {
+        let findings = &self.receipt.verdict_and_findings;
+        if findings.verdict == GateVerdict::Passed {
+            return Ok(());
+        }
+        let sentences: Vec<&str> = findings.findings.iter().map(Text::as_str).collect();
+        let (verdict, sentences) = (findings.verdict, sentences.join("; "));
+        let text = format!("the check did not pass: {verdict} ({sentences})");
+        let hints = self.advice.iter().cloned();
+        let hints = hints.chain([format!("see the log: {}", log.display())]);
+        Err(Failure::new(ExitCode::Error, text).hint(hints.collect::<Vec<_>>().join("; ")))
+    }
+}
+
+/// A finished run.
+struct Run {
+    end: CommandEnd,
+    started_at: u64,
+    ended_at: u64,
+    environment: Digest,
+    log: Vec<u8>,
+}
+
+impl Client {
+    /// Runs a check as a runner, and writes its log and its signed receipt.
+    ///
+    /// # Errors
+    /// The command could not run, or it did not pass. If it did not pass, the error has the answer.
+    pub async fn attest(
+        &self,
+        request: &Attest,
+        _: DedicatedProcess,
+    ) -> Result<Attested, Unsuccessful<Attested>> {
+        let (answer, failure) = attest(self, request).await?;
+        Unsuccessful::unless(failure, answer)
+    }
+}
+
+/// The answer, and the failure if the check has not passed.
+async fn attest(
+    client: &Client,
+    arguments: &Attest,
+) -> Result<(Attested, Option<Failure>), Failure> {
+    let command: Text = bounded("--command", &arguments.command)?;
+    if command.as_str().trim().is_empty() {
+        return Err(usage("--command is empty"));
+    }
+    let outputs = outputs(arguments, client.reporter())?;
+    // The receipt names the organism's epoch. Use the newest one that a node proves, or else the known one.
+    let client = client.for_call().await?;
+    let signer = client.signer_by_genesis().await?;
+    let checked = check(arguments, command, &signer, &outputs.log, client.reporter()).await?;
+    let envelope = signer.seal(client.rosters().scope(), &checked.receipt);
+    let bytes = envelope.to_canonical();
+    outputs.receipt.write(&bytes, Access::Public)?;
+    let findings = &checked.receipt.verdict_and_findings;
+    let exit_code = findings.exit_code_optional;
+    let answer = Attested {
+        verdict: findings.verdict.word().to_owned(),
+        findings: findings.findings.iter().map(Text::to_string).collect(),
+        // Exit codes have only 8 bits.
+        exit_code: exit_code.and_then(|it| u32::try_from(it).ok()),
+        digest: Digest::of(&bytes).to_string(),
+        receipt: arguments.out.display().to_string(),
+        log: outputs.log_name.display().to_string(),
+        log_digest: findings.log_digest.to_string(),
+    };
+    Ok((answer, checked.passed(&outputs.log_name).err()))
+}
+
+/// The destinations of receipt and log.
+struct Outputs {
+    receipt: Destination,
+    log: Destination,
+    /// The log's path as the user knows it.
+    log_name: PathBuf,
+}
+
+/// Checks the destinations of receipt and log before anything runs.
+fn outputs(arguments: &Attest, reporter: &Reporter) -> Result<Outputs, Failure> {
+    let receipt = destination(&arguments.out, reporter)?;
+    let log_name = match (&arguments.log, receipt.file()) {
+        (Some(log), _) => log.clone(),
+        (None, Some(_)) => arguments.out.with_extension("log"),
+        (None, None) => {
+            let out = arguments.out.display();
+            return Err(usage(&format!(
+                "{out} is not a regular file, so the log cannot be written beside it"
+            ))
+            .hint("choose a file for the log with --log"));
+        }
+    };
+    let log = destination(&log_name, reporter)?;
+    if log == receipt && !matches!(log, Destination::Stream(_)) {
+        return Err(usage("--out and --log name the same file"));
+    }
+    Ok(Outputs {
+        receipt,
+        log,
+        log_name,
+    })
+}
+
+/// Opens the destination of a file that the caller names.
+pub fn destination(path: &Path, reporter: &Reporter) -> Result<Destination, Failure> {
+    let out = Destination::of(path)?;
+    if out.is_pipe() {
+        reporter.report(Progress::WaitingForReader(path.to_owned()));
+    }
+    Ok(out)
+}
+
+/// Runs the command on the commit, and writes the log. Leaves no process and no checkout behind.
+///
+/// # Errors
+/// [`Failure`] if the command could not run, or if a signal cancelled the check. A command that fails is a result.
+pub async fn check(
+    arguments: &Attest,
+    command: Text,
+    signer: &Signer,
+    log_destination: &Destination,
+    reporter: &Reporter,
+) -> Result<Checked, Failure> {
+    let repository = repository(arguments, signer)?;
+    let (id, format) = source::commit(&arguments.commit, &arguments.repo, reporter)?;
+    let children = Children::watch()?;
+    let folder = tempfile::tempdir().map_err(|error| failed("make a folder", &error))?;
+    let work = folder.path();
+    // The log is read again for its digest. So a pipe or device gets a copy at the end.
+    let log = log_destination.file().map(Path::to_owned);
+    let log = log.unwrap_or_else(|| work.join("log"));
+    let run = async {
+        let script = Script::new(&arguments.command, &work.join("pipes"))?;
+        let tree = checkout::checkout(work, &arguments.repo, &id, format, reporter)?;
+        execute(arguments, &script, &children, work, &tree, &log).await
+    };
+    let run = run.await;
+    checkout::remove(work, reporter);
+    children.finish()?;
+    let run = run?;
+    if log_destination.file().is_none() {
+        log_destination.write(&run.log, Access::Public)?;
+    }
+    let findings = findings(&run, arguments.expect.as_deref());
+    let environment = run.environment;
+    Ok(Checked {
+        advice: advice(&run.end, &run.log),
+        receipt: receipt(arguments, command, repository, &id, findings, environment),
+    })
+}
+
+/// The repository for the receipt. The runner must be enrolled for it.
+fn repository(arguments: &Attest, signer: &Signer) -> Result<Name, Failure> {
+    let subject = &signer.subject;
+    if subject.actor_kind != ActorKind::Runner {
+        let text = format!(
+            "{} is enrolled as {}, not as runner",
+            subject.subject_id, subject.actor_kind
+        );
+        return Err(
+            Failure::new(ExitCode::Refused, text).hint("configure the key of an enrolled runner")
+        );
+    }
+    match (&arguments.repository, &subject.scopes[..]) {
+        (Some(name), scopes) if scopes.contains(name) => Ok(name.clone()),
+        (None, [only]) => Ok(only.clone()),
+        (None, []) => Err(signer.no_repository()),
+        (Some(name), _) => Err(Failure::new(
+            ExitCode::Refused,
+            format!(
+                "{} is not enrolled for repository {name}",
+                subject.subject_id
+            ),
+        )
+        .hint("use a runner of that repository: redlatch governance lists the subjects")),
+        (None, _) => Err(usage(
+            "this runner may use several repositories: choose one with --repository",
+        )),
+    }
+}
+
+/// The environment of the command: four standard variables, and those named with `--pass-env`.
+fn variables(arguments: &Attest, work: &Path) -> Vec<(String, String)> {
+    let variable = environment::text;
+    let folder = |name: &str| work.join(name).to_string_lossy().into_owned();
+    let mut variables = vec![
+        ("HOME".to_owned(), folder("home")),
+        ("LANG".to_owned(), "C.UTF-8".to_owned()),
+        (
+            "PATH".to_owned(),
+            variable("PATH").unwrap_or_else(|| PATH.to_owned()),
+        ),
+        ("TMPDIR".to_owned(), folder("tmp")),
+    ];
+    for name in &arguments.pass_env {
+        if let Some(value) = variable(name) {
+            variables.retain(|(known, _)| known != name);
+            variables.push((name.clone(), value));
+        }
+    }
+    variables.sort();
+    variables
+}
+
+/// Digest of the environment, without the temporary folder of this run.
+fn environment_digest(variables: &[(String, String)], work: &Path) -> Digest {
+    let work = work.to_string_lossy();
+    let lines: Vec<String> = variables
+        .iter()
+        .map(|(name, value)| format!("{name}={}", value.replace(&*work, "")))
+        .collect();
+    Digest::of(&lines.to_canonical())
+}
+
+async fn execute(
+    arguments: &Attest,
+    script: &Script,
+    children: &Children,
+    work: &Path,
+    tree: &Path,
+    log: &Path,
+) -> Result<Run, Failure> {
+    children.adopt_orphans()?;
+    let output = File::create(log).map_err(|error| failed("create the log", &error))?;
+    let errors = output
+        .try_clone()
+        .map_err(|error| failed("share the log", &error))?;
+    let variables = variables(arguments, work);
+    let started_at = world::now_unix_ms();
+    let mut child = tokio::process::Command::new("/bin/sh")
+        .args(["-c", &script.text])
+        .current_dir(tree)
+        .env_clear()
+        .envs(variables.iter().cloned())
+        .stdin(Stdio::null())
+        .stdout(output)
+        .stderr(errors)
+        .process_group(0)
+        .spawn()
+        .map_err(|error| failed("start /bin/sh", &error))?;
+    let shell = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+    let reap = || children.reap_orphans(shell);
+    let end = wait(&mut child, log, arguments.time_limit, reap).await;
+    // Read this first, because the next step kills the commands of a pipe in the background.
+    let failed_writer = script.failed_writer();
+    // Kill processes that the command left running. They could still write to the log, which is hashed next.
+    children.end(shell).await;
+    let ended_at = world::now_unix_ms().max(started_at);
+    let end = match (cut_log(log)?, end?, failed_writer?) {
+        (Some(bytes), ..) => CommandEnd::LogLimit(bytes),
+        (None, CommandEnd::Exit(status), Some(writer)) if status.success() => {
+            CommandEnd::FailedInPipe(writer)
+        }
+        (None, end, _) => end,
+    };
+    Ok(Run {
+        end,
+        started_at,
+        ended_at,
+        environment: environment_digest(&variables, work),
+        log: file::read_at_most(log, LOG_BYTES_MAX)?,
+    })
+}
+
+/// Waits for at most `seconds` until the command ends. Calls `meanwhile` at intervals.
+async fn wait(
+    child: &mut tokio::process::Child,
+    log: &Path,
+    seconds: u64,
+    meanwhile: impl Fn(),
+) -> Result<CommandEnd, Failure> {
+    let (begun, limit) = (world::Monotonic::now(), Duration::from_secs(seconds));
+    loop {
+        let left = limit.saturating_sub(begun.elapsed());
+        if let Ok(status) = world::timeout(left.min(LOG_CHECK_INTERVAL), child.wait()).await {
+            let status = status.map_err(|error| failed("wait for the command", &error))?;
+            return Ok(CommandEnd::Exit(status));
+        }
+        if begun.elapsed() >= limit {
+            return Ok(CommandEnd::TimeLimit(seconds));
+        }
+        if let Some(bytes) = excess(log) {
+            return Ok(CommandEnd::LogLimit(bytes));
+        }
+        meanwhile();
+    }
+}
+
+/// The size of the log, if it is too large.
+fn excess(log: &Path) -> Option<u64> {
+    let bytes = fs::metadata(log).ok()?.len();
+    (bytes > LOG_BYTES_MAX).then_some(bytes)
+}
+
+/// Cuts a log that is too large at the limit. Returns its former size.
+fn cut_log(log: &Path) -> Result<Option<u64>, Failure> {
+    let bytes = excess(log);
+    if bytes.is_some() {
+        let file = File::options().write(true).open(log);
+        let cut = file.and_then(|it| it.set_len(LOG_BYTES_MAX));
+        cut.map_err(|error| failed("cut the log", &error))?;
+    }
+    Ok(bytes)
+}
+
+fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
+    let found = expect.is_none_or(|text| contains(&run.log, text.as_bytes()));
+    let (verdict, finding) = judge(&run.end, !run.log.trim_ascii().is_empty(), found);
+    let exit_code = match &run.end {
+        CommandEnd::Exit(status) => status.code().and_then(|code| u64::try_from(code).ok()),
+        CommandEnd::FailedInPipe(writer) => Some(writer.code.into()),
+        CommandEnd::TimeLimit(_) | CommandEnd::LogLimit(_) => None,
+    };
+    GateFindingsV1 {
+        verdict,
+        exit_code_optional: exit_code,
+        started_at_clock: run.started_at,
+        ended_at_clock: run.ended_at,
+        log_digest: Digest::of(&run.log),
+        log_bytes: u64::try_from(run.log.len()).unwrap_or(u64::MAX),
+        findings: vec![Text::lossy(&finding)],
+    }
+}
+
+/// How to change the command or its options, if its end does not show that the commit is bad.
+fn advice(end: &CommandEnd, log: &[u8]) -> Option<String> {
+    Some(match end {
+        CommandEnd::Exit(status) if status.success() && log.trim_ascii().is_empty() => {
+            "a command must print something: append && echo ok".to_owned()
+        }
+        CommandEnd::Exit(_) => return None,
+        CommandEnd::FailedInPipe(FailedWriter { command, code }) => {
+            let condition = match *code {
+                BROKEN_PIPE => "if this command never ends by itself",
+                _ => "if this command may fail",
+            };
+            format!("{condition}, write {{ {command} || true; }} in the pipe")
+        }
+        CommandEnd::TimeLimit(_) => "allow more seconds with --time-limit".to_owned(),
+        CommandEnd::LogLimit(_) => "let the command print less".to_owned(),
+    })
+}
+
+fn contains(bytes: &[u8], expected: &[u8]) -> bool {
+    expected.is_empty()
+        || bytes
+            .windows(expected.len())
+            .any(|window| window == expected)
+}
+
+/// The verdict on a run. A command without output, or without the expected text, has checked nothing.
+fn judge(end: &CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
+    let failed = |finding| (GateVerdict::Failed, finding);
+    let status = match end {
+        CommandEnd::TimeLimit(seconds) => {
+            return failed(format!("stopped at the time limit of {seconds} s"));
+        }
+        CommandEnd::LogLimit(bytes) => {
+            return failed(format!(
+                "stopped: the log has {bytes} bytes, but the limit is {LOG_BYTES_MAX}"
+            ));
+        }
+        CommandEnd::FailedInPipe(FailedWriter { command, code }) => {
+            return failed(format!("exit code {code} inside a pipe: {command}"));
+        }
+        CommandEnd::Exit(status) => status,
+    };
+    if let Some(signal) = status.signal() {
+        return (GateVerdict::Failed, format!("ended by signal {signal}"));
+    }
+    match status.code() {
+        Some(0) if !wrote => (
+            GateVerdict::NothingChecked,
+            "exit code 0 and an empty log".into(),
+        ),
+        Some(0) if !found => (
+            GateVerdict::NothingChecked,
+            "exit code 0, but the log does not contain the expected text".into(),
+        ),
+        Some(0) => (GateVerdict::Passed, "exit code 0".into()),
+        code => (
+            GateVerdict::Failed,
+            format!("exit code {}", code.unwrap_or(-1)),
+        ),
+    }
+}
+
+fn receipt(
+    arguments: &Attest,
+    command: Text,
+    repository: Name,
+    id: &ObjectId,
+    findings: GateFindingsV1,
+    environment: Digest,
+) -> GateReceiptV1 {
+    // The digest of a candidate does not depend on the branch.
+    let land = LandPayload {
+        resource: GitRef {
+            repository,
+            reference: Text::default(),
+        },
+        old: Bytes::default(),
+        new: Bytes(id.bytes().to_vec()),
+    };
+    let ended_at = findings.ended_at_clock;
+    GateReceiptV1 {
+        gate_id: arguments.gate_id.clone(),
+        spec_version: Text::lossy(&arguments.spec_version),
+        harness_fixture_digest: Digest::of(build_id::build_id().as_bytes()),
+        environment_digest: environment,
+        command,
+        verdict_and_findings: findings,
+        provider_key_version: arguments.key_version,
+        receipt_id: random(),
+        release_candidate_digest: land.candidate_digest(),
+        artifact_digests: Vec::new(),
+        generated_at_clock: world::now_unix_ms().max(ended_at),
+        evidence_refs: arguments.evidence_refs.clone(),
+    }
+}
+
+fn failed(what: &str, error: &std::io::Error) -> Failure {
+    Failure::new(ExitCode::Error, format!("cannot {what}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_run_that_checked_something_passes() {
+        let exit = |code: i32| CommandEnd::Exit(ExitStatus::from_raw(code << 8));
+        let table = [
+            (exit(0), true, true, GateVerdict::Passed),
+            (exit(0), false, true, GateVerdict::NothingChecked),
+            (exit(0), true, false, GateVerdict::NothingChecked),
+            (exit(1), true, true, GateVerdict::Failed),
+            (exit(127), true, true, GateVerdict::Failed),
+            (
+                CommandEnd::Exit(ExitStatus::from_raw(9)),
+                true,
+                true,
+                GateVerdict::Failed,
+            ),
+            (CommandEnd::TimeLimit(1), true, true, GateVerdict::Failed),
+            (CommandEnd::LogLimit(1), true, true, GateVerdict::Failed),
+        ];
+        for (end, wrote, found, expected) in table {
+            assert_eq!(
+                judge(&end, wrote, found).0,
+                expected,
+                "{end:?} {wrote} {found}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_environment_digest_ignores_temporary_folders() {
+        let variables = |work: &str| vec![("HOME".to_owned(), format!("{work}/home"))];
+        let digest = |work| environment_digest(&variables(work), Path::new(work));
+        assert_eq!(digest("/tmp/a"), digest("/tmp/b"));
+        let other = vec![("HOME".to_owned(), "/srv".to_owned())];
+        assert_ne!(
+            digest("/tmp/a"),
+            environment_digest(&other, Path::new("/tmp/a"))
+        );
+    }
+}

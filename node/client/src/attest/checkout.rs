@@ -1,0 +1,288 @@
+//! Checks out one commit into a new clone, so that every file has exactly the bytes in the commit.
+//!
+//! Attributes in a commit can make git change files on checkout: line endings, encodings, keywords, filters. These are
+//! turned off here. Afterwards every file is compared with the commit, because file systems can also change names and
+//! links.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+
+use super::failed;
+use crate::escape;
+use crate::failure::Failure;
+use crate::git::{self, Git, GitError, ObjectFormat, ObjectId};
+use crate::progress::Reporter;
+
+/// Overrides every attribute that makes git change a file on checkout.
+const NO_CONVERSION: &str = "* -text -ident -filter !working-tree-encoding\n";
+/// How many differing files are named in an error.
+const NAMED_MAX: usize = 5;
+/// Mode of a symbolic link in a git tree.
+const LINK_MODE: &[u8] = b"120000";
+
+/// Content of a file, or target of a symbolic link.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Content {
+    is_link: bool,
+    /// Blob id of the content. `None` for a crafted SHA-1 collision.
+    id: Option<Vec<u8>>,
+}
+
+/// Files by path.
+type Files = BTreeMap<Vec<u8>, Content>;
+
+/// Fetches a commit from `source` and checks it out below `work`. Git checks the received objects, and the commit is
+/// hashed here again.
+///
+/// # Errors
+/// [`Failure`] with git's reason, or with the names of the files that differ from the commit.
+pub(super) fn checkout(
+    work: &Path,
+    source: &str,
+    id: &ObjectId,
+    format: ObjectFormat,
+    reporter: &Reporter,
+) -> Result<PathBuf, Failure> {
+    let tree = work.join("tree");
+    for name in ["tree", "home", "tmp"] {
+        fs::create_dir(work.join(name)).map_err(|error| failed("make a folder", &error))?;
+    }
+    let git = Git::in_folder(&tree);
+    let object_format = match format {
+        ObjectFormat::Sha1 => "--object-format=sha1",
+        ObjectFormat::Sha256 => "--object-format=sha256",
+    };
+    git.run(&["init", "-q", "--template=", object_format, "."])?;
+    fetch(&tree, source, id, reporter)?;
+    git.commit(id, format)?;
+    if git.has_gitlinks(id)? {
+        let text = format!("commit {id} contains submodules, which are not supported");
+        return Err(Failure::new(ExitCode::Refused, text).hint("use a commit without submodules"));
+    }
+    check_out_unchanged(&git, &tree, id)?;
+    let checked_out = found(&tree, format).map_err(|error| failed("read the checkout", &error))?;
+    match difference(&committed(&git, id)?, &checked_out) {
+        None => Ok(tree),
+        Some(difference) => {
+            let text = format!("the checkout differs from commit {id}: {difference}");
+            Err(Failure::new(ExitCode::Error, text).hint(
+                    "set TMPDIR to a folder whose file system supports symbolic links and case-sensitive names",
+            ))
+        }
+    }
+}
+
+/// Removes the folder of a check. A command may have left read-only folders in it, as Go's module cache does.
+pub(super) fn remove(work: &Path, reporter: &Reporter) {
+    let mut folders = vec![work.to_owned()];
+    while let Some(folder) = folders.pop() {
+        // If this fails, the removal reports the cause.
+        let _ = fs::set_permissions(&folder, fs::Permissions::from_mode(0o700));
+        let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
+        let inner = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+        folders.extend(inner.map(|it| it.path()));
+    }
+    if let Err(error) = fs::remove_dir_all(work) {
+        let work = work.display();
+        reporter.notice(format!("cannot remove the checkout {work}: {error}"));
+    }
+}
+
+/// Fetches the commit. Runs in the caller's folder, because relative paths in the caller's git settings start there.
+fn fetch(tree: &Path, source: &str, id: &ObjectId, reporter: &Reporter) -> Result<(), Failure> {
+    let folder = Path::new(source).canonicalize().ok();
+    let source = folder
+        .as_ref()
+        .map_or(source.into(), |it| it.to_string_lossy());
+    let id_text = id.to_string();
+    let mut git = Git::in_folder(Path::new(".")).with("GIT_DIR", tree.join(".git"));
+    if folder.is_none() {
+        for (name, value) in git::settings_around_caller() {
+            git = git.with(name, value);
+        }
+    }
+    let fetched = git.for_remote().success(&[
+        "-c",
+        "fetch.fsckObjects=true",
+        "fetch",
+        "-q",
+        "--no-tags",
+        "--no-recurse-submodules",
+        "--no-write-fetch-head",
+        "--end-of-options",
+        &source,
+        &id_text,
+    ]);
+    let completing_command = || Git::in_folder(folder.as_deref()?).completing_command();
+    match fetched {
+        Ok(output) => {
+            let messages = String::from_utf8_lossy(&output.stderr);
+            if messages.contains("shallow roots are not allowed") {
+                reporter.notice(
+                    "the source is a shallow clone, so the command does not see the full history; \
+                         to complete it, run git fetch --unshallow in the source",
+                );
+            }
+            Ok(())
+        }
+        Err(GitError::Failed { stderr, .. }) if stderr.contains("not our ref") => {
+            Err(GitError::NoCommit(id_text).into())
+        }
+        Err(error @ GitError::Failed { .. }) => {
+            let failure = Failure::from(error);
+            Err(match completing_command() {
+                Some(command) => failure.hint(format!(
+                    "the source repository lacks a part of its history: run {command} in it"
+                )),
+                None => failure,
+            })
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Checks out with conversions turned off. The attributes in the commit apply again when the command runs.
+fn check_out_unchanged(git: &Git, tree: &Path, id: &ObjectId) -> Result<(), Failure> {
+    let folder = tree.join(".git/info");
+    let attributes = folder.join("attributes");
+    fs::create_dir_all(&folder).map_err(|error| failed("make a folder", &error))?;
+    file::replace_file(&attributes, NO_CONVERSION.as_bytes(), Access::Private)?;
+    git.run(&["checkout", "-q", "--detach", &id.to_string()])?;
+    fs::remove_file(&attributes).map_err(|error| failed("remove the clone's attributes", &error))
+}
+
+/// The files in a commit.
+fn committed(git: &Git, id: &ObjectId) -> Result<Files, GitError> {
+    let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &id.to_string()])?;
+    let entries = listed.split(|byte| *byte == 0).filter(|it| !it.is_empty());
+    let files: Option<Files> = entries.map(entry).collect();
+    files.ok_or(GitError::Unreadable("ls-tree"))
+}
+
+/// Parses an entry of `ls-tree`: mode, kind and id, then a tab and the path.
+fn entry(entry: &[u8]) -> Option<(Vec<u8>, Content)> {
+    let tab = entry.iter().position(|byte| *byte == b'\t')?;
+    let (head, path) = (entry.get(..tab)?, entry.get(tab + 1..)?);
+    let mut fields = head.split(|byte| *byte == b' ');
+    let (mode, id) = (fields.next()?, fields.nth(1)?);
+    let content = Content {
+        is_link: mode == LINK_MODE,
+        id: Some(hex::decode(id).ok()?),
+    };
+    Some((path.to_vec(), content))
+}
+
+/// The files in a folder, without `.git`.
+fn found(tree: &Path, format: ObjectFormat) -> io::Result<Files> {
+    let mut files = Files::new();
+    let mut folders = vec![tree.to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(&folder)? {
+            let entry = entry?;
+            let (path, kind) = (entry.path(), entry.file_type()?);
+            if path == tree.join(".git") {
+                continue;
+            }
+            if kind.is_dir() {
+                folders.push(path);
+                continue;
+            }
+            let is_link = kind.is_symlink();
+            let bytes = match is_link {
+                true => fs::read_link(&path)?.as_os_str().as_bytes().to_vec(),
+                false => fs::read(&path)?,
+            };
+            let id = format.id_of("blob", &bytes);
+            let name = path.strip_prefix(tree).unwrap_or(&path).as_os_str();
+            files.insert(name.as_bytes().to_vec(), Content { is_link, id });
+        }
+    }
+    Ok(files)
+}
+
+/// Describes how the checked-out files differ from the commit. `None` if they are equal.
+fn difference(committed: &Files, checked_out: &Files) -> Option<String> {
+    let missing_or_changed = committed.iter().filter_map(|(path, content)| {
+        let how = match checked_out.get(path) {
+            None => "is missing",
+            Some(it) if it.is_link && !content.is_link => "is a symbolic link",
+            Some(it) if !it.is_link && content.is_link => "is not a symbolic link",
+            Some(it) if it.id.is_none() || it.id != content.id => "has different content",
+            Some(_) => return None,
+        };
+        Some((path, how))
+    });
+    let added = checked_out
+        .keys()
+        .filter(|path| !committed.contains_key(*path));
+    let all: Vec<String> = missing_or_changed
+        .chain(added.map(|path| (path, "is not in the commit")))
+        .map(|(path, how)| {
+            let path = OsStr::from_bytes(path).to_string_lossy();
+            format!("{} {how}", escape::value(&path))
+        })
+        .collect();
+    let more = all.len().saturating_sub(NAMED_MAX);
+    let named = all.get(..all.len() - more)?.join(", ");
+    match (all.len(), more) {
+        (0, _) => None,
+        (_, 0) => Some(named),
+        _ => Some(format!("{named}, and {more} more files")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn files(all: &[(&str, bool, u8)]) -> Files {
+        let content = |is_link, id| Content {
+            is_link,
+            id: Some(vec![id]),
+        };
+        let all = all.iter();
+        all.map(|(path, is_link, id)| (path.as_bytes().to_vec(), content(*is_link, *id)))
+            .collect()
+    }
+
+    #[test]
+    fn names_the_files_that_a_file_system_changed() {
+        let committed = files(&[
+            ("README", false, 1),
+            ("link", true, 2),
+            ("readme", false, 3),
+        ]);
+        assert_eq!(difference(&committed, &committed), None);
+        // The result on a file system without symbolic links and case-sensitive names.
+        let checked_out = files(&[("README", false, 3), ("link", false, 2)]);
+        assert_eq!(
+            difference(&committed, &checked_out).as_deref(),
+            Some("README has different content, link is not a symbolic link, readme is missing")
+        );
+        let added = files(&[("a\u{1b}", false, 1)]);
+        assert_eq!(
+            difference(&Files::new(), &added).as_deref(),
+            Some("a\\u{1b} is not in the commit")
+        );
+    }
+
+    #[test]
+    fn names_a_bounded_number_of_files() {
+        let names: Vec<String> = (0..30).map(|n| format!("{n:02}")).collect();
+        let all: Vec<_> = names.iter().map(|name| (name.as_str(), false, 1)).collect();
+        assert_eq!(
+            difference(&files(&all), &Files::new()).as_deref(),
+            Some(
+                "00 is missing, 01 is missing, 02 is missing, 03 is missing, 04 is missing, \
+                 and 25 more files"
+            )
+        );
+    }
+}

@@ -1,0 +1,188 @@
+//! Ends all processes of a check: when its command has ended, and when a signal cancels the check.
+//!
+//! A test runner may give each test a process group of its own, and a daemon leaves its parent. So this process adopts
+//! the command's orphans, and finds its descendants in `/proc`.
+
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::future::select_all;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use rustix::process::{self, Pid, Signal, WaitOptions};
+use tokio::signal::unix::{self, SignalKind};
+
+use super::failed;
+use crate::failure::Failure;
+
+/// Pause between two searches for processes that still run.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How long killed processes may take to end. A process that waits for a broken disk never ends.
+const END_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The processes that this process starts for one check.
+pub(super) struct Children {
+    /// Children from before the check, such as the reader of `--log >(gzip)`. They keep running.
+    inherited: Vec<Pid>,
+    is_cancelled: AtomicBool,
+    is_finished: AtomicBool,
+}
+
+/// A process in `/proc`.
+#[derive(Clone, Copy)]
+struct Process {
+    id: Pid,
+    parent: Pid,
+    is_zombie: bool,
+}
+
+impl Children {
+    /// From now on, SIGINT, SIGTERM, SIGQUIT and SIGHUP kill the children in place of this process. The caller's wait for
+    /// git or for the command then ends, and the caller cleans up.
+    ///
+    /// # Errors
+    /// [`Failure`] if the system refuses a signal handler.
+    pub(super) fn watch() -> Result<Arc<Children>, Failure> {
+        let mut kinds = vec![
+            SignalKind::interrupt(),
+            SignalKind::terminate(),
+            SignalKind::quit(),
+        ];
+        kinds.extend((!ignores_hangup()).then(SignalKind::hangup));
+        let signals: Result<Vec<_>, _> = kinds.into_iter().map(unix::signal).collect();
+        let mut signals = signals.map_err(|error| failed("handle signals", &error))?;
+        let children = Arc::new(Children {
+            inherited: descendants(&[]).iter().map(|it| it.id).collect(),
+            is_cancelled: AtomicBool::new(false),
+            is_finished: AtomicBool::new(false),
+        });
+        let watched = Arc::clone(&children);
+        world::spawn(async move {
+            let next: Vec<_> = signals.iter_mut().map(|it| Box::pin(it.recv())).collect();
+            select_all(next).await;
+            watched.cancel().await;
+        });
+        Ok(children)
+    }
+
+    async fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::SeqCst);
+        if self.is_finished.load(Ordering::SeqCst) {
+            // A handler cannot be removed. Nothing is left to clean up, so end at once, as without a handler.
+            let _ = process::kill_process(process::getpid(), Signal::KILL);
+        }
+        while !self.is_finished.load(Ordering::SeqCst) {
+            self.kill();
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Adopts orphans from now on. Call it after git has run: its helpers, such as a shared ssh connection, may stay.
+    ///
+    /// # Errors
+    /// [`Failure`] if the check is cancelled, or if the system refuses.
+    pub(super) fn adopt_orphans(&self) -> Result<(), Failure> {
+        self.check_not_cancelled()?;
+        process::set_child_subreaper(Some(process::getpid()))
+            .map_err(|error| failed("adopt the command's processes", &error.into()))
+    }
+
+    /// Removes the adopted processes that have ended, as init would. The caller itself waits for `shell`.
+    pub(super) fn reap_orphans(&self, shell: Option<Pid>) {
+        for it in descendants(&self.inherited) {
+            if it.is_zombie && Some(it.id) != shell {
+                // Fails if the process has another parent, which then removes it.
+                let _ = process::waitpid(Some(it.id), WaitOptions::NOHANG);
+            }
+        }
+    }
+
+    /// Kills the shell with all its descendants, and waits until they have ended.
+    pub(super) async fn end(&self, shell: Option<Pid>) {
+        if let Some(group) = shell {
+            // Fails if the group has no processes any more.
+            let _ = process::kill_process_group(group, Signal::KILL);
+        }
+        let begun = Monotonic::now();
+        while self.kill() && begun.elapsed() < END_TIMEOUT {
+            world::sleep(POLL_INTERVAL).await;
+        }
+        self.reap_orphans(shell);
+    }
+
+    /// Sends SIGKILL to all descendants. Returns whether any of them was still running.
+    fn kill(&self) -> bool {
+        let mut was_running = false;
+        for it in descendants(&self.inherited) {
+            was_running |= process::kill_process(it.id, Signal::KILL).is_ok() && !it.is_zombie;
+        }
+        was_running
+    }
+
+    /// Says that the caller has cleaned up. A later signal ends this process at once.
+    ///
+    /// # Errors
+    /// [`Failure`] if the check was cancelled.
+    pub(super) fn finish(&self) -> Result<(), Failure> {
+        self.is_finished.store(true, Ordering::SeqCst);
+        self.check_not_cancelled()
+    }
+
+    fn check_not_cancelled(&self) -> Result<(), Failure> {
+        if self.is_cancelled.load(Ordering::SeqCst) {
+            let text =
+                "a signal has cancelled the check: its command is ended, and nothing is signed";
+            return Err(Failure::new(ExitCode::Error, text));
+        }
+        Ok(())
+    }
+}
+
+/// Whether the caller has asked this process to survive its terminal, as `nohup` does.
+fn ignores_hangup() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|it| it.strip_prefix("SigIgn:"));
+    // The lowest bit is SIGHUP.
+    mask.is_some_and(|it| u64::from_str_radix(it.trim(), 16).is_ok_and(|mask| mask & 1 == 1))
+}
+
+/// The descendants of this process, without `spared` and their descendants.
+fn descendants(spared: &[Pid]) -> Vec<Process> {
+    let own = process::getpid();
+    // The numbers in the /proc of another namespace name other processes.
+    let number = std::process::id().to_string();
+    if !fs::read_link("/proc/self").is_ok_and(|it| it.as_os_str() == number.as_str()) {
+        return Vec::new();
+    }
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let all = entries.filter_map(|it| Process::read(it.file_name().to_str()?));
+    let mut others: Vec<Process> = all.filter(|it| !spared.contains(&it.id)).collect();
+    let (mut found, mut parents) = (Vec::new(), vec![own]);
+    while let Some(parent) = parents.pop() {
+        for child in others.extract_if(.., |it| it.parent == parent) {
+            parents.push(child.id);
+            found.push(child);
+        }
+    }
+    found
+}
+
+impl Process {
+    /// Reads the entry `name` of `/proc`. `None` if it is no process, or if the process is gone.
+    fn read(name: &str) -> Option<Process> {
+        let id = Pid::from_raw(name.parse().ok()?)?;
+        let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        // The program's name comes before these fields, and may have any character.
+        let mut fields = stat.rsplit_once(") ")?.1.split(' ');
+        let is_zombie = fields.next()? == "Z";
+        let parent = Pid::from_raw(fields.next()?.parse().ok()?)?;
+        Some(Process {
+            id,
+            parent,
+            is_zombie,
+        })
+    }
+}

@@ -1,0 +1,81 @@
+//! Looks up names in the repository that a user names with `--repo`.
+
+use std::path::{Path, PathBuf};
+
+use redlatch_link::text::pasted_id;
+
+use crate::escape;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, GitError, ObjectFormat, ObjectId, full_ref};
+use crate::progress::{Progress, Reporter};
+
+/// The folder of a repository on this machine. `None` for a remote repository, and for a missing one.
+pub fn folder(repo: &str) -> Option<PathBuf> {
+    let path = Path::new(repo.strip_prefix("file://").unwrap_or(repo));
+    path.canonicalize().ok().filter(|it| it.is_dir())
+}
+
+/// The commit with this full id, or the commit that `repo` knows by a name such as `HEAD` or `main`.
+///
+/// # Errors
+/// [`Failure`] for an abbreviated id, and for a name that the repository does not have.
+pub fn commit(
+    text: &str,
+    repo: &str,
+    reporter: &Reporter,
+) -> Result<(ObjectId, ObjectFormat), Failure> {
+    let name = text.trim();
+    let id = match pasted_id(text) {
+        Some(id) => id,
+        // Anyone who can push can make an abbreviation mean another commit.
+        None if name.bytes().all(|it| it.is_ascii_hexdigit()) => String::new(),
+        None => {
+            let shown = escape::value(name);
+            let id = resolve(name, repo)?.ok_or_else(|| {
+                let repo = folder(repo).map_or(repo.to_owned(), |it| it.display().to_string());
+                usage(&format!("--commit: {repo} has no commit named {shown}")).hint(
+                    "name a branch, a tag or HEAD of that repository, or the full id of the commit",
+                )
+            })?;
+            reporter.report(Progress::CommitNamed(name.to_owned(), id.clone()));
+            id
+        }
+    };
+    let parse = |format| Some((ObjectId::parse(&id, format)?, format));
+    let parsed = parse(ObjectFormat::Sha1).or_else(|| parse(ObjectFormat::Sha256));
+    parsed.ok_or_else(|| {
+        usage("--commit is not a full object id").hint("git rev-parse prints one; HEAD works too")
+    })
+}
+
+fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {
+    if let Some(folder) = folder(repo) {
+        let git = Git::in_folder(&folder);
+        return match git.format().and_then(|format| git.resolve(name, format)) {
+            Ok(id) => Ok(Some(id.to_string())),
+            Err(GitError::NoCommit(_) | GitError::Failed { .. }) => Ok(None),
+            Err(error) => Err(error.into()),
+        };
+    }
+    // Git tries the names in this order. `^{}` is the commit of an annotated tag.
+    let names = [name.to_owned(), format!("refs/tags/{name}"), full_ref(name)];
+    let names = names.map(|it| [format!("{it}^{{}}"), it]).concat();
+    let listed = refs(repo, &names)?;
+    let id_of = |name: &String| listed.iter().find(|(it, _)| it == name);
+    Ok(names.iter().find_map(id_of).map(|(_, id)| id.clone()))
+}
+
+/// Name and object id of each ref whose name ends with one of the patterns.
+///
+/// # Errors
+/// [`Failure`] if git cannot read the repository.
+pub fn refs(repo: &str, patterns: &[String]) -> Result<Vec<(String, String)>, Failure> {
+    let mut arguments = vec!["ls-remote", "--end-of-options", repo];
+    arguments.extend(patterns.iter().map(String::as_str));
+    let listed = Git::in_folder(Path::new("."))
+        .for_remote()
+        .run(&arguments)?;
+    let listed = String::from_utf8_lossy(&listed);
+    let refs = listed.lines().filter_map(|line| line.split_once('\t'));
+    Ok(refs.map(|(id, name)| (name.into(), id.into())).collect())
+}

@@ -1,0 +1,254 @@
+//! A person's authenticator in a file. Only development organisms accept it (`attestation_class` software).
+//!
+//! Like a hardware authenticator, it has a counter. The counter is written to disk before an answer leaves the process.
+//! So a copy of the file can be detected: its counter does not rise.
+
+use std::fs::{File, OpenOptions};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use rand_core::RngCore;
+use redlatch_journal::development::authenticator::{SoftAssertion, SoftAuthenticator};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, Destination};
+use redlatch_link::world;
+use redlatch_types::records::{HumanKeyV1, OrganismKind};
+use redlatch_types::{Canonical, Digest, SubjectId};
+use serde::{Deserialize, Serialize};
+use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
+
+use crate::answer::CreatedAuthenticator;
+use crate::failure::Failure;
+
+/// Name of the file in a person's folder.
+pub const FILE: &str = "authenticator.toml";
+
+/// Length of a credential id, in bytes.
+const CREDENTIAL_ID_LEN: usize = 16;
+
+/// The content of the file. Wiped from memory when dropped.
+#[derive(Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
+#[serde(deny_unknown_fields)]
+struct AuthenticatorFile {
+    /// The owner of the authenticator.
+    person: String,
+    /// Credential id, hexadecimal.
+    credential_id: String,
+    /// The private scalar of an ES256 key, hexadecimal.
+    secret: String,
+    /// Counter of the last answer.
+    counter: u32,
+}
+
+/// The command with which a person decides: `in_terminal` in a development organism, and the console elsewhere.
+pub(crate) fn command_for_person(kind: OrganismKind, in_terminal: String) -> String {
+    match kind {
+        OrganismKind::Development => in_terminal,
+        OrganismKind::Production => "redlatch console".to_owned(),
+    }
+}
+
+/// The failure of a command that needs an authenticator, if the configuration names none.
+pub fn missing(kind: OrganismKind) -> Failure {
+    let text = "`authenticator` is not set in the configuration";
+    Failure::new(ExitCode::Usage, text).hint(match kind {
+        OrganismKind::Development => {
+            "act as a person who has an authenticator, for example with --as approver"
+        }
+        OrganismKind::Production => {
+            "decide in a browser with redlatch console: this organism accepts only passkeys"
+        }
+    })
+}
+
+/// Creates an authenticator in a new file. Returns the public record for its enrolment.
+///
+/// # Errors
+/// [`Failure`] if the file cannot be written.
+pub fn create(
+    file: &Path,
+    person: SubjectId,
+    rng: &mut impl RngCore,
+) -> Result<HumanKeyV1, Failure> {
+    let mut credential_id = vec![0; CREDENTIAL_ID_LEN];
+    rng.fill_bytes(&mut credential_id);
+    // Almost every 256-bit value is a valid P-256 scalar. Draw again if this one is not.
+    let (secret, authenticator) = loop {
+        let mut secret = Zeroizing::new([0; 32]);
+        rng.fill_bytes(&mut *secret);
+        if let Ok(made) = SoftAuthenticator::es256(&secret, credential_id.clone(), 0) {
+            break (secret, made);
+        }
+    };
+    let stored = AuthenticatorFile {
+        person: person.to_string(),
+        credential_id: hex::encode(&credential_id),
+        secret: hex::encode(*secret),
+        counter: 0,
+    };
+    file::create_file(file, print(&stored)?.as_bytes(), Access::Private)?;
+    authenticator
+        .enrolled(person, 0)
+        .map_err(|error| broken(file, &error))
+}
+
+/// The owner of the authenticator, and its credential id.
+///
+/// # Errors
+/// [`Failure`] if the file cannot be read.
+pub fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
+    let stored = read(file)?;
+    let id = hex::decode(&stored.credential_id).map_err(|error| broken(file, &error))?;
+    let person = stored
+        .person
+        .parse()
+        .map_err(|error| broken(file, &error))?;
+    Ok((person, id))
+}
+
+/// Signs a challenge as if for a page of `origin`. Writes the new counter to disk first.
+///
+/// # Errors
+/// [`Failure`] if the file cannot be read or written. Then there is no signature.
+pub fn answer(
+    file: &Path,
+    rp_id: &str,
+    origin: &str,
+    challenge: &Digest,
+) -> Result<SoftAssertion, Failure> {
+    let _lock = AuthenticatorLock::with(file)?;
+    let mut stored = read(file)?;
+    let bad = |error: &dyn std::fmt::Display| broken(file, error);
+    let id = hex::decode(&stored.credential_id).map_err(|error| bad(&error))?;
+    let mut secret = Zeroizing::new([0; 32]);
+    hex::decode_to_slice(&stored.secret, &mut *secret).map_err(|error| bad(&error))?;
+    let made = SoftAuthenticator::es256(&secret, id, stored.counter);
+    let mut authenticator = made.map_err(|error| bad(&error))?;
+    let answer = authenticator.assert(rp_id, origin, challenge);
+    stored.counter = authenticator.counter();
+    file::replace_file(file, print(&stored)?.as_bytes(), Access::Private)?;
+    Ok(answer)
+}
+
+/// A lock on the authenticator. Two answers at the same time would have the same counter, and the second would look
+/// like the answer of a copy.
+struct AuthenticatorLock {
+    _lock: File,
+}
+
+impl AuthenticatorLock {
+    fn with(file: &Path) -> Result<AuthenticatorLock, Failure> {
+        let path = file::beside(file, ".lock");
+        let locked = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(&path)
+            .and_then(|lock| lock.lock().map(|()| lock));
+        match locked {
+            Ok(lock) => Ok(AuthenticatorLock { _lock: lock }),
+            Err(error) => {
+                let text = format!("cannot lock {}: {error}", path.display());
+                Err(Failure::new(ExitCode::Error, text))
+            }
+        }
+    }
+}
+
+fn read(file: &Path) -> Result<AuthenticatorFile, Failure> {
+    let bytes = file::read_private(file)?;
+    let text = std::str::from_utf8(&bytes).map_err(|error| broken(file, &error))?;
+    toml::from_str(text).map_err(|error| broken(file, &error))
+}
+
+fn print(stored: &AuthenticatorFile) -> Result<Zeroizing<String>, Failure> {
+    toml::to_string(stored)
+        .map(Zeroizing::new)
+        .map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
+}
+
+fn broken(file: &Path, error: &dyn std::fmt::Display) -> Failure {
+    let text = format!("{} is not an authenticator file: {error}", file.display());
+    Failure::new(ExitCode::Usage, text).hint("redlatch init --dev creates one for each person")
+}
+
+/// Creates an authenticator in a new file, and writes its public record beside it. It must be enrolled before it counts.
+///
+/// # Errors
+/// [`Failure`] if a file cannot be written.
+pub fn create_with_record(out: &Path, person: SubjectId) -> Result<CreatedAuthenticator, Failure> {
+    if Destination::of(out)?.file().is_none() {
+        let text = format!("{} is not a regular file", out.display());
+        return Err(Failure::new(ExitCode::Usage, text)
+            .hint("the authenticator stores a counter in its file: name a new, regular file"));
+    }
+    let key = create(out, person, &mut world::rng())?;
+    let record = file::beside(out, ".key");
+    file::create_file(&record, &key.to_canonical(), Access::Public)?;
+    Ok(CreatedAuthenticator {
+        person: key.subject_id.to_string(),
+        key: key.id().to_string(),
+        authenticator: out.display().to_string(),
+        record: record.display().to_string(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use redlatch_link::world;
+
+    use redlatch_types::records::AttestationClass;
+
+    use super::*;
+
+    #[test]
+    fn sends_persons_of_a_production_organism_to_the_console() {
+        for (kind, command) in [
+            (OrganismKind::Development, "--as approver"),
+            (OrganismKind::Production, "redlatch console"),
+        ] {
+            let hint = missing(kind).hint.expect("a hint");
+            assert!(hint.contains(command), "{hint}");
+        }
+    }
+
+    #[test]
+    fn stores_the_counter_before_each_answer() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join(FILE);
+        let person: SubjectId = "approver".parse().expect("a name");
+        let key = create(&file, person.clone(), &mut world::rng()).expect("made");
+        assert_eq!(key.attestation_class, AttestationClass::Software);
+        assert_eq!(
+            identity(&file).expect("read"),
+            (person, key.credential_id.0.clone())
+        );
+        let challenge = Digest::of(b"challenge");
+        for counter in 1..=3 {
+            let answer =
+                answer(&file, "localhost", "https://localhost", &challenge).expect("answered");
+            assert_eq!(answer.credential_id, key.credential_id.0);
+            assert_eq!(answer.authenticator_data[33..37], u32::to_be_bytes(counter));
+            assert_eq!(read(&file).expect("read").counter, counter);
+        }
+        // Answers at the same time must have different counters, too.
+        let answers = std::thread::scope(|scope| {
+            let ask = || answer(&file, "localhost", "https://localhost", &challenge);
+            let calls: Vec<_> = (0..8).map(|_| scope.spawn(ask)).collect();
+            let counter = |it: SoftAssertion| it.authenticator_data[33..37].to_vec();
+            let answered = calls.into_iter().map(|it| it.join().expect("no panic"));
+            answered
+                .map(|it| counter(it.expect("answered")))
+                .collect::<BTreeSet<_>>()
+        });
+        assert_eq!(
+            answers,
+            (4..12).map(|n: u32| n.to_be_bytes().to_vec()).collect()
+        );
+        std::fs::write(&file, "person = 1").expect("written");
+        assert!(answer(&file, "localhost", "https://localhost", &challenge).is_err());
+    }
+}

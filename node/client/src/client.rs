@@ -1,0 +1,792 @@
+//! The client of one subject: its keys, its connections to the nodes, and its signed commands.
+
+pub mod request;
+
+use std::path::Path;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rand_core::RngCore;
+use redlatch_gate::hold_line::HoldLine;
+use redlatch_journal::IndexKey;
+use redlatch_link::exit::{ExitCode, ProcessError};
+use redlatch_link::founding::FoundingNode;
+use redlatch_link::nodes::{self, CallError, Member, Nodes, Retry, Submitted, rosters};
+use redlatch_link::transport::{Credentials, Dialer, Link};
+use redlatch_link::validity::Validity;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_link::{PeerIdentity, Role, keys, setup};
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::checkpoint::Origin;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::{Event, Reply};
+use redlatch_types::limits::INTENT_TTL_MS_MAX;
+use redlatch_types::receipt::{Receipt, ReceiptError, verify_for};
+use redlatch_types::records::{
+    CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, GenesisV1, MissionCommandV1,
+    ProposalV1, RosterNode, SovereignActionIntentV1, StatusV1, WithdrawalV1,
+};
+use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{
+    Bytes, Canonical, Digest, Envelope, EventId, NodeId, Record, Refusal, Scope, Signed,
+    SigningKey, proven,
+};
+
+use crate::authenticator;
+use crate::client::request::Request;
+use crate::config::{ClientConfig, MissionSources, is_unset, read_policy};
+use crate::failure::Failure;
+use crate::in_force::InForce;
+use crate::progress::{Progress, Reporter};
+
+/// Timeout for following roster changes. After it the command continues with the roster it knows.
+const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a client trusts that the roster has not changed. A later call follows the changes first.
+const ROSTER_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// How long the nodes may take before a call reports that it waits.
+const NOTICE_DELAY: Duration = Duration::from_secs(3);
+
+/// The deadline of a call, unless the caller sets another one.
+pub const DEADLINE: Duration = Duration::from_secs(15);
+
+/// Pause before asking again for a leaf that the node does not have yet.
+const LEAF_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// How often a command is signed and sent at most, if the journal refuses it as expired.
+const STAMPS_MAX: usize = 3;
+
+/// The longest time limit of a command: no intent lives longer. A clock cannot add every number of seconds.
+pub(crate) const TIME_LIMIT_MAX: Duration = Duration::from_millis(INTENT_TTL_MS_MAX);
+
+/// The time limit for a number of seconds that the user gives.
+pub fn time_limit(seconds: u64) -> Duration {
+    Duration::from_secs(seconds).min(TIME_LIMIT_MAX)
+}
+
+/// Connections to the nodes, on behalf of one subject.
+///
+/// One client serves concurrent calls, and each call has the whole deadline for itself. A clone shares the connections.
+pub struct Client {
+    /// The nodes of the roster, for questions that this crate has no call for.
+    pub nodes: Nodes,
+    /// The root-signed beginning of the organism.
+    pub genesis: Arc<GenesisV1>,
+    config: Arc<ClientConfig>,
+    dialer: Dialer,
+    /// The rosters from the genesis to the newest proven one.
+    rosters: Arc<RosterChain>,
+    /// The newest roster that any clone has proven.
+    followed: Arc<Mutex<Option<Followed>>>,
+    reporter: Reporter,
+    /// Total time that the nodes may take for all answers.
+    deadline: Duration,
+    /// Time that they have taken so far, in microseconds.
+    spent: AtomicU64,
+    /// Other digests that an earlier attempt of a request may have stored.
+    older_digests: Vec<Digest>,
+    /// The event id under which the journal may have this call's request, and whether the caller has supplied it.
+    sent: Mutex<Option<(EventId, bool)>>,
+}
+
+/// The rosters that a client has proven, and when it has asked.
+#[derive(Clone)]
+struct Followed {
+    at: Monotonic,
+    rosters: Arc<RosterChain>,
+    nodes: Nodes,
+}
+
+impl Clone for Client {
+    fn clone(&self) -> Client {
+        Client {
+            nodes: self.nodes.clone(),
+            genesis: Arc::clone(&self.genesis),
+            config: Arc::clone(&self.config),
+            dialer: self.dialer.clone(),
+            rosters: Arc::clone(&self.rosters),
+            followed: Arc::clone(&self.followed),
+            reporter: self.reporter.clone(),
+            deadline: self.deadline,
+            spent: AtomicU64::new(0),
+            older_digests: self.older_digests.clone(),
+            sent: Mutex::default(),
+        }
+    }
+}
+
+/// Locks a value that is only replaced as a whole, so a panic cannot leave it broken.
+fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// An enrolled subject with its signing key.
+pub struct Signer {
+    /// The subject's enrolment record.
+    pub subject: ClientIdentityV1,
+    key: SigningKey,
+}
+
+/// Issue and expiry times of a command, in state time: the journal's own clock. They come from a signed status, because
+/// local clocks may be wrong.
+#[derive(Clone, Copy, Debug)]
+pub struct Stamp {
+    /// The organism and its epoch.
+    pub scope: Scope,
+    /// When the command is issued.
+    pub state_time: u64,
+    /// When it expires.
+    pub expires_at: u64,
+}
+
+impl Client {
+    /// Reads the files that the configuration names. Asks no node.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the invalid file or key.
+    pub fn open(config: ClientConfig) -> Result<Client, Failure> {
+        if config.nodes.is_empty() || config.genesis.as_os_str().is_empty() {
+            let text = "no configuration: `nodes` or `genesis` is not set";
+            return Err(Failure::new(ExitCode::Usage, text)
+                .hint("pass --config PATH, or --dir DIR for a development organism"));
+        }
+        let genesis = setup::read_genesis(&config.genesis)?.record().clone();
+        let dialer = Dialer::new(Credentials::load(&config.tls)?);
+        let rosters = crate::rosters::read(&config.state, &genesis)?;
+        Ok(Client {
+            nodes: Nodes::new(&dialer, &nodes::members(rosters.roster(), &config.nodes))?,
+            genesis: Arc::new(genesis),
+            config: Arc::new(config),
+            dialer,
+            rosters: Arc::new(rosters),
+            followed: Arc::default(),
+            reporter: Reporter::default(),
+            deadline: DEADLINE,
+            spent: AtomicU64::new(0),
+            older_digests: Vec::new(),
+            sent: Mutex::default(),
+        })
+    }
+
+    /// A client with the same connections, in whose calls the nodes may take this long for all their answers.
+    #[must_use]
+    pub fn with_deadline(&self, deadline: Duration) -> Client {
+        let deadline = deadline.min(TIME_LIMIT_MAX);
+        Client {
+            deadline,
+            ..self.clone()
+        }
+    }
+
+    /// A client with the same connections, whose calls report their progress.
+    #[must_use]
+    pub fn with_reporter(&self, reporter: Reporter) -> Client {
+        Client {
+            reporter,
+            ..self.clone()
+        }
+    }
+
+    /// A client with the same connections, for which a repeated request may also have stored one of these digests.
+    /// Earlier versions of the tool stored a digest of their command line.
+    #[must_use]
+    pub fn with_older_digests(&self, older_digests: Vec<Digest>) -> Client {
+        Client {
+            older_digests,
+            ..self.clone()
+        }
+    }
+
+    /// The client for one call: it has the whole deadline, and has followed the roster changes. If no node answers, it
+    /// has the known roster.
+    ///
+    /// # Errors
+    /// [`Failure`] if the nodes show a conflicting history.
+    pub async fn for_call(&self) -> Result<Client, Failure> {
+        let mut client = self.clone();
+        let followed = locked(&self.followed).clone();
+        if let Some(Followed { at, rosters, nodes }) = followed {
+            (client.rosters, client.nodes) = (rosters, nodes);
+            if at.elapsed() < ROSTER_AGE_MAX {
+                return Ok(client);
+            }
+        }
+        match client.follow().await {
+            Err(failure) if failure.code == ExitCode::Error => return Err(failure),
+            // The call itself reports unreachable nodes.
+            Ok(()) | Err(_) => client.share_rosters(),
+        }
+        Ok(client)
+    }
+
+    /// Lets later calls begin with this call's rosters, unless another call has proven newer ones.
+    fn share_rosters(&self) {
+        let mut followed = locked(&self.followed);
+        let links = |rosters: &RosterChain| rosters.links().len();
+        if followed
+            .as_ref()
+            .is_none_or(|it| links(&it.rosters) <= links(&self.rosters))
+        {
+            *followed = Some(Followed {
+                at: Monotonic::now(),
+                rosters: Arc::clone(&self.rosters),
+                nodes: self.nodes.clone(),
+            });
+        }
+    }
+
+    /// Adds the event id of this call's request to its failure.
+    pub(crate) fn with_event_id(&self, failure: Failure) -> Failure {
+        let Some((event_id, is_repeat)) = *locked(&self.sent) else {
+            return failure;
+        };
+        Failure {
+            event_id: Some(event_id),
+            is_repeat,
+            ..failure
+        }
+    }
+
+    /// Receives the progress of this client's calls.
+    pub(crate) fn reporter(&self) -> &Reporter {
+        &self.reporter
+    }
+
+    pub(crate) fn report(&self, progress: Progress) {
+        self.reporter.report(progress);
+    }
+
+    /// Total time that the nodes may take for all answers.
+    pub fn deadline(&self) -> Duration {
+        self.deadline
+    }
+
+    /// The part of the deadline that is not used up yet.
+    pub fn left(&self) -> Duration {
+        let spent = Duration::from_micros(self.spent.load(Ordering::Relaxed));
+        self.deadline.saturating_sub(spent)
+    }
+
+    /// Resets the used time to zero. Long-running commands call this, and steps that must not fail because earlier
+    /// answers were slow.
+    pub fn restart_deadline(&self) {
+        self.spent.store(0, Ordering::Relaxed);
+    }
+
+    /// Asks the nodes, with the rest of the deadline as the timeout. Only time spent waiting for nodes counts, not time
+    /// spent waiting for a person or git. A long wait is reported.
+    pub async fn ask<T>(&self, question: impl AsyncFnOnce(Duration) -> T) -> T {
+        let begun = Monotonic::now();
+        let mut asked = pin!(question(self.left()));
+        let answer = match world::timeout(NOTICE_DELAY, &mut asked).await {
+            Ok(answer) => answer,
+            Err(_) => {
+                self.report(Progress::WaitingForNodes);
+                asked.await
+            }
+        };
+        let spent = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
+        self.spent.fetch_add(spent, Ordering::Relaxed);
+        answer
+    }
+
+    /// Follows roster changes as far as any node can prove them, and stores them.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers, or if the nodes show a conflicting history.
+    pub async fn follow(&mut self) -> Result<(), Failure> {
+        let deadline = self.left().min(ROSTER_TIMEOUT);
+        let roster_chain = Arc::make_mut(&mut self.rosters);
+        let followed =
+            rosters::follow(&self.dialer, &self.config.nodes, roster_chain, deadline).await?;
+        for (node, why) in &followed.refused {
+            let text = format!("ignored an unproven roster change from {node}: {why}");
+            self.reporter.notice(text);
+        }
+        if followed.taken > 0 {
+            if !self.config.state.as_os_str().is_empty() {
+                crate::rosters::keep(&self.config.state, &self.genesis, &self.rosters)?;
+            }
+            let members = nodes::members(self.rosters.roster(), &self.config.nodes);
+            self.nodes = Nodes::new(&self.dialer, &members)?;
+        }
+        if let Some(first) = &followed.first {
+            self.nodes.prefer_node(first);
+        }
+        Ok(())
+    }
+
+    /// The rosters from the genesis to the newest proven one.
+    pub fn rosters(&self) -> &RosterChain {
+        &self.rosters
+    }
+
+    /// The organism, and the number of its journal's history. A restored journal begins a new one.
+    pub fn journal(&self) -> String {
+        format!("{}/{}", self.rosters.origin().organism, self.history())
+    }
+
+    /// The history of the journal after the newest proven act of the root. Nodes in an earlier one are not asked.
+    pub fn history(&self) -> u64 {
+        self.rosters.origin().history
+    }
+
+    /// The folder with the backup on this machine, if it is configured.
+    pub fn backup(&self) -> Option<&Path> {
+        Some(self.config.backup.as_path()).filter(|it| !is_unset(it))
+    }
+
+    /// What this runner may read for missions, by its configuration.
+    pub(crate) fn mission_sources(&self) -> &MissionSources {
+        &self.config.missions
+    }
+
+    /// Path of the configured trust policy.
+    pub fn policy_file(&self) -> &Path {
+        &self.config.policy
+    }
+
+    /// Holder and validity of the certificate that this process uses.
+    pub fn certificate(&self) -> (String, Validity) {
+        let credentials = self.dialer.credentials();
+        (credentials.identity().short(), credentials.validity())
+    }
+
+    /// A link to the sentinel, not connected yet. Its pinned key is enough even if its certificate has expired, because
+    /// a RED must always get through.
+    ///
+    /// # Errors
+    /// [`Failure`] if the configuration has no sentinel address.
+    pub fn sentinel(&self) -> Result<Link, Failure> {
+        let name = self.rosters.roster().sentinel.name.as_str();
+        self.link("sentinel", Role::Sentinel, name, &self.config.sentinel)
+    }
+
+    /// Whether the configuration has the address of a verifier.
+    pub(crate) fn has_verifiers(&self) -> bool {
+        !self.config.verifiers.is_empty()
+    }
+
+    /// A link to a verifier, not connected yet.
+    ///
+    /// # Errors
+    /// [`Failure`] if the configuration has no address for it.
+    pub fn verifier(&self, name: &str) -> Result<Link, Failure> {
+        let address = self.config.verifiers.get(name).map_or("", String::as_str);
+        self.link(&format!("verifiers.{name}"), Role::Verifier, name, address)
+    }
+
+    /// Checks that the actuator does not hold anything that covers `intent`.
+    ///
+    /// # Errors
+    /// [`Failure`] if the actuator holds it, does not permit it `within` this time, or is not configured.
+    pub(crate) async fn permits(
+        &self,
+        intent: &SovereignActionIntentV1,
+        within: Duration,
+    ) -> Result<(), Failure> {
+        let line = HoldLine::new(&self.dialer, self.rosters.roster(), &self.config.actuator)
+            .map_err(|what| Failure::new(ExitCode::Usage, format!("`actuator`: {what}")))?;
+        Ok(line.permits(intent, within).await?)
+    }
+
+    /// A link to the actuator's hold line, not connected yet.
+    ///
+    /// # Errors
+    /// [`Failure`] if the configuration has no actuator address.
+    pub fn hold_line(&self) -> Result<Link, Failure> {
+        let name = self.rosters.roster().actuator.name.as_str();
+        self.link("actuator", Role::Actuator, name, &self.config.actuator)
+    }
+
+    fn link(&self, key: &str, role: Role, name: &str, address: &str) -> Result<Link, Failure> {
+        if address.is_empty() {
+            let text = format!("`{key}` is not set in the configuration");
+            return Err(Failure::new(ExitCode::Usage, text)
+                .hint(format!("set `{key}` to the {role}'s host:port")));
+        }
+        let organism = self.genesis.organism_id();
+        let peer = PeerIdentity::new(organism, role, name)
+            .map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
+        match role {
+            Role::Sentinel => Ok(self.dialer.red_line(address, &peer)?),
+            _ => Ok(self.dialer.channel(address, &peer)?),
+        }
+    }
+
+    /// A separate connection to a single node.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node has this name.
+    pub fn node(&self, name: &str) -> Result<Nodes, Failure> {
+        let one = self.nodes.members().find(|member| member.name == name);
+        let one =
+            one.ok_or_else(|| Failure::new(ExitCode::Usage, format!("no node is named {name}")))?;
+        Ok(Nodes::new(&self.dialer, std::slice::from_ref(one))?)
+    }
+
+    /// The voters of the newest proven roster. Each must have an address: a voter left out could be the only one that
+    /// knows of a RED.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the first voter without an address.
+    pub fn voters(&self) -> Result<Vec<(NodeId, &str)>, Failure> {
+        let named =
+            |node: &'_ RosterNode| self.nodes.members().any(|it| it.name == node.name.as_str());
+        let roster = self.rosters.roster();
+        match roster.voters().find(|node| !named(node)) {
+            None => Ok(roster
+                .voters()
+                .map(|node| (node.node_id, node.name.as_str()))
+                .collect()),
+            Some(node) => Err(Failure::new(
+                ExitCode::Usage,
+                format!(
+                    "`nodes.{}` is not set; every voter must be asked",
+                    node.name
+                ),
+            )),
+        }
+    }
+
+    /// A separate connection to one node of the given roster.
+    ///
+    /// # Errors
+    /// [`Failure`] if the configuration has no address for it.
+    pub fn node_of_roster(&self, node: &RosterNode) -> Result<Nodes, Failure> {
+        let name = node.name.as_str();
+        let address = self.config.nodes.get(name).cloned().ok_or_else(|| {
+            Failure::new(ExitCode::Usage, format!("`nodes.{name}` is not set"))
+                .hint("set it to the host:port of the node's client listener")
+        })?;
+        let member = Member {
+            name: name.to_owned(),
+            address,
+            record_key: node.record_key,
+        };
+        Ok(Nodes::new(&self.dialer, &[member])?)
+    }
+
+    /// The service of every node that begins the journal, not connected yet.
+    ///
+    /// # Errors
+    /// [`Failure`] if an address cannot be used.
+    pub fn founding_nodes(&self) -> Result<Vec<FoundingNode>, Failure> {
+        let node = |it: &Member| FoundingNode::new(&self.dialer, &it.name, &it.address);
+        let nodes: Result<Vec<FoundingNode>, _> = self.nodes.members().map(node).collect();
+        Ok(nodes?)
+    }
+
+    /// New connections to the same nodes.
+    ///
+    /// # Errors
+    /// [`Failure`] as from [`Client::open`].
+    pub fn another_connection(&self) -> Result<Nodes, Failure> {
+        let members: Vec<Member> = self.nodes.members().cloned().collect();
+        Ok(Nodes::new(&self.dialer, &members)?)
+    }
+
+    /// The configured signing key. Asks no node, so a stop can be ordered while the whole cluster is down.
+    ///
+    /// # Errors
+    /// [`Failure`] if the key cannot be read.
+    pub fn key(&self) -> Result<SigningKey, Failure> {
+        Ok(keys::load_key(&self.config.signing_key)?)
+    }
+
+    /// The subject with the configured key. Asks the nodes only if the genesis does not enrol it.
+    ///
+    /// # Errors
+    /// [`Failure`] if the key or the subject does not exist, or if no node answers about a later enrolment.
+    pub(crate) async fn signer_by_genesis(&self) -> Result<Signer, Failure> {
+        match self.signer_among(&self.genesis.subjects) {
+            Err(failure) if failure.code == ExitCode::Refused => Ok(self.signer().await?.0),
+            found => found,
+        }
+    }
+
+    /// Fetches the current rules and parties, and finds the subject with the configured key among them.
+    ///
+    /// # Errors
+    /// [`Failure`] if the key or the subject does not exist, or if no node answers.
+    pub async fn signer(&self) -> Result<(Signer, InForce), Failure> {
+        let in_force = self.in_force().await?;
+        Ok((self.signer_among(&in_force.subjects)?, in_force))
+    }
+
+    fn signer_among(&self, subjects: &[ClientIdentityV1]) -> Result<Signer, Failure> {
+        let key = self.key()?;
+        let public = key.public_key();
+        let enrolled = subjects
+            .iter()
+            .find(|it| it.public_key == public && it.revoked_at_optional.is_none());
+        let subject = enrolled.cloned().ok_or_else(|| {
+            let path = self.config.signing_key.display();
+            Failure::new(
+                ExitCode::Refused,
+                format!("no subject is enrolled with the key in {path}"),
+            )
+            .hint("set `signing_key` to the key of an enrolled subject")
+        })?;
+        Ok(Signer { subject, key })
+    }
+
+    /// Fetches the current rules and parties from any node. They are not proven.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn in_force(&self) -> Result<InForce, Failure> {
+        let governance = self.ask(async |left| self.nodes.governance(left).await);
+        InForce::read(&governance.await?)
+    }
+
+    /// The configured authenticator of a person.
+    ///
+    /// # Errors
+    /// [`Failure`] if none is configured.
+    pub fn authenticator(&self) -> Result<&Path, Failure> {
+        if self.config.authenticator.as_os_str().is_empty() {
+            return Err(authenticator::missing(self.genesis.kind));
+        }
+        Ok(&self.config.authenticator)
+    }
+
+    /// Fetches a leaf with its receipt, and verifies the receipt with the configured trust policy. Returns the event,
+    /// and the journal that it belongs to.
+    ///
+    /// # Errors
+    /// [`Failure`] if no majority signs it in time, or if the proof is invalid.
+    pub async fn proven(&self, at: At) -> Result<(Event, Origin), Failure> {
+        let receipt = self.ask(async |left| self.nodes.receipt(at, left).await);
+        self.verified(&receipt.await?)
+    }
+
+    /// Fetches position and bytes of a leaf, without a proof. If a node does not have the leaf yet, asks another one.
+    ///
+    /// # Errors
+    /// [`CallError`]; [`CallError::Absent`] if no node had it in time.
+    pub async fn leaf(&self, key: &IndexKey) -> Result<(u64, Vec<u8>), CallError> {
+        self.ask(async |left| {
+            let until = Monotonic::now().plus(left);
+            loop {
+                let left = until.since(Monotonic::now());
+                let found = self.nodes.leaf(At::IndexKey(key.to_bytes()), left);
+                match found.await {
+                    Err(CallError::Absent(_)) if left > LEAF_RETRY_PAUSE => {
+                        self.nodes.prefer_next_node();
+                        world::sleep(LEAF_RETRY_PAUSE).await;
+                    }
+                    found => return found,
+                }
+            }
+        })
+        .await
+    }
+
+    /// The event that a receipt proves under the configured trust policy, and the journal that it belongs to.
+    ///
+    /// # Errors
+    /// [`Failure`]. [`ExitCode::Error`] means that the proof is invalid; other codes mean that it could not be checked.
+    pub fn verified(&self, receipt: &str) -> Result<(Event, Origin), Failure> {
+        let bad = |what: String| {
+            Failure::new(
+                ExitCode::Error,
+                format!("invalid receipt from a node: {what}"),
+            )
+            .hint("stop here, and show this message to the operators of the nodes")
+        };
+        let policy = read_policy(&self.config.policy)?;
+        let policy = self.rosters.policy(&policy).map_err(|error| {
+            Failure::new(ExitCode::Usage, error.to_string())
+                .hint("update the trust policy: redlatch trust-policy update")
+        })?;
+        let proof = Receipt::parse(receipt.as_bytes()).map_err(|error| bad(error.to_string()))?;
+        let event = Event::from_canonical(&proof.leaf).map_err(|error| bad(error.to_string()))?;
+        let required_signers = proven::required_signers(Some(&event));
+        let verified =
+            verify_for(&proof, &policy, required_signers).map_err(|error| match error {
+                ReceiptError::Invalid(why) => bad(why.to_string()),
+                // More nodes may still sign it.
+                ReceiptError::NotMet(why) => {
+                    let text = format!("the receipt has too few signatures so far: {why}");
+                    Failure::new(ExitCode::Unavailable, text).hint("try again in a moment")
+                }
+            })?;
+        Ok((event, verified.origin))
+    }
+
+    /// Fetches a fresh signed status from any node of the current history.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn signed_status(&self) -> Result<Signed<StatusV1>, CallError> {
+        let history = self.history();
+        self.ask(async |left| self.nodes.fetch_status_since(history, random(), left).await)
+            .await
+    }
+
+    /// Fetches the state time, and returns issue and expiry times for commands that are valid for `ttl_ms`.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn stamp(&self, ttl_ms: u64) -> Result<Stamp, CallError> {
+        let status = self.signed_status().await?;
+        let state_time = status.record().state_time;
+        Ok(Stamp {
+            scope: *status.scope(),
+            state_time,
+            expires_at: state_time.saturating_add(ttl_ms),
+        })
+    }
+
+    /// Submits a command that the journal answers the same way each time, and retries until there is an answer.
+    ///
+    /// # Errors
+    /// [`Failure`]. A refusal by the journal is not an error here.
+    pub async fn submit(&self, command: &RawCommand) -> Result<Submitted, Failure> {
+        let (bytes, retry) = (command.to_canonical(), Retry::SameAnswer);
+        let submitted = self.send(&bytes, &retry);
+        let repeat =
+            "run the same command again: a repeat has no second effect and gets the same answer";
+        submitted
+            .await
+            .map_err(|error| with_repeat_hint(&error, repeat))
+    }
+
+    async fn send(&self, bytes: &[u8], retry: &Retry) -> Result<Submitted, CallError> {
+        let submit = async |left| self.nodes.submit(bytes, retry, left, Duration::ZERO).await;
+        self.ask(submit).await
+    }
+
+    /// Submits the command that `command` builds for a stamp. An idle cluster's state time stands still, so a new
+    /// command can already be expired. The refused attempt moves state time on, and the command is signed again.
+    ///
+    /// # Errors
+    /// [`Failure`]. A refusal by the journal is not an error here.
+    pub async fn submit_stamped(
+        &self,
+        signer: &Signer,
+        request: &Request,
+        ttl_ms: u64,
+        mut command: impl FnMut(&Stamp) -> Vec<u8>,
+    ) -> Result<Submitted, Failure> {
+        let event = request.event;
+        let retry = Retry::ByKey(signer.subject.subject_id.clone(), event);
+        let repeat = format!("run it again with --event-id {event} to get the first outcome");
+        if request.is_new {
+            self.report(Progress::EventId(event));
+        }
+        let mut stamps = 1;
+        loop {
+            let stamp = self.stamp(ttl_ms).await?;
+            let bytes = command(&stamp);
+            let submitted = self.send(&bytes, &retry).await;
+            if request.is_new && matches!(submitted, Ok(_) | Err(CallError::Indeterminate(_))) {
+                *locked(&self.sent) = Some((event, false));
+            }
+            let submitted = submitted.map_err(|error| with_repeat_hint(&error, &repeat))?;
+            let expired = submitted.reply == Reply::Refused(Refusal::Expired);
+            if !expired || stamps == STAMPS_MAX {
+                return Ok(submitted);
+            }
+            stamps += 1;
+        }
+    }
+}
+
+/// The failure for a missing answer. If the command may have been applied, `repeat` says how to find out.
+fn with_repeat_hint(error: &CallError, repeat: &str) -> Failure {
+    let failure = Failure::from(error.failure());
+    match error {
+        CallError::Indeterminate(_) => failure.hint(repeat),
+        _ => failure,
+    }
+}
+
+impl Signer {
+    /// Builds a signed FreezeIntent command.
+    pub fn freeze(&self, stamp: &Stamp, request: &Request, proposal: &ProposalV1) -> Vec<u8> {
+        let payload = Bytes(proposal.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::FreezeIntent(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed Withdraw command.
+    pub fn withdraw(&self, stamp: &Stamp, request: &Request, withdrawal: &WithdrawalV1) -> Vec<u8> {
+        let payload = Bytes(withdrawal.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::Withdraw(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed OpenChallenge command.
+    pub fn challenge(
+        &self,
+        stamp: &Stamp,
+        request: &Request,
+        question: &ChallengeRequestV1,
+    ) -> Vec<u8> {
+        let payload = Bytes(question.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::OpenChallenge(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed command about a mission.
+    pub fn mission(&self, stamp: &Stamp, request: &Request, command: &MissionCommandV1) -> Vec<u8> {
+        let payload = Bytes(command.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::Mission(envelope, payload).to_canonical()
+    }
+
+    /// The failure of a command that needs a repository, if the subject may use none.
+    pub fn no_repository(&self) -> Failure {
+        let subject = &self.subject.subject_id;
+        let text = format!("{subject} is enrolled for no repository");
+        Failure::new(ExitCode::Usage, text)
+            .hint("configure the key of a subject that is enrolled for the repository")
+    }
+
+    /// Signs a record as this subject.
+    pub fn seal<T: Record>(&self, scope: Scope, record: &T) -> Envelope {
+        Envelope::seal(scope, &self.key, record)
+    }
+
+    fn envelope(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> Envelope {
+        let subject = &self.subject;
+        let record = CausalEnvelopeV1 {
+            correlation_id: request.correlation(),
+            ..CausalEnvelopeV1::new(
+                request.event,
+                subject.subject_id.clone(),
+                subject.actor_kind,
+                &payload.0,
+                stamp.state_time,
+                stamp.expires_at,
+            )
+        };
+        Envelope::seal(stamp.scope, &self.key, &record)
+    }
+}
+
+/// Returns 32 random bytes.
+pub fn random() -> Digest {
+    let mut bytes = [0; 32];
+    world::rng().fill_bytes(&mut bytes);
+    Digest(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    /// `--wait` and `--deadline` accept every number.
+    #[test]
+    fn no_time_limit_ends_at_once() {
+        let now = Monotonic::now();
+        assert!(now.plus(time_limit(u64::MAX)) > now);
+        assert_eq!(time_limit(120), Duration::from_secs(120));
+    }
+}

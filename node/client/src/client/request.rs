@@ -1,0 +1,236 @@
+//! Commands that can be repeated safely: each has an event id, and a digest of what it asks for.
+//!
+//! ```text
+//!   new      ─▶ report the event id ─▶ send command
+//!   repeated ─▶ --event-id ─▶ first outcome in the journal? ─┬─ no ─────────────────▶ send command
+//!                                                            ├─ yes, same request ──▶ return that outcome
+//!                                                            └─ yes, other request ─▶ refuse
+//! ```
+//!
+//! Two identical requests differ in their bytes, because each command contains its own times and versions. So the
+//! digest of the request itself is compared. The journal keeps it as `correlation_id` in the signed envelope.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use redlatch_journal::IndexKey;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file;
+use redlatch_link::nodes::Submitted;
+use redlatch_types::event::{Event, Origination};
+use redlatch_types::records::{CausalEnvelopeV1, MissionBasis};
+use redlatch_types::{Canonical, Digest, EventId, Refusal};
+
+use super::locked;
+use crate::client::{Client, Signer, random};
+use crate::failure::{Failure, refused};
+use crate::progress::Progress;
+
+/// What a request asks for: its command, and the values that differ from their defaults.
+///
+/// The names are part of the journal's format, because its digests cover them. They are those that commit 7760cd70 took
+/// from its command line, so a request has the same digest in that version and in this one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Content {
+    command: &'static str,
+    values: BTreeMap<&'static str, Vec<Part>>,
+}
+
+/// A name or a value in a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// These bytes.
+    Text(Vec<u8>),
+    /// The content of this file.
+    File(PathBuf),
+}
+
+impl Content {
+    /// Begins with the words of a command, such as `intent withdraw`.
+    pub fn of(command: &'static str) -> Content {
+        let values = BTreeMap::new();
+        Content { command, values }
+    }
+
+    /// Adds a value.
+    #[must_use]
+    pub fn text(self, name: &'static str, value: impl ToString) -> Content {
+        self.texts(name, [value])
+    }
+
+    /// Adds the values of a list or an option, if it has any.
+    pub fn texts(self, name: &'static str, values: impl IntoIterator<Item: ToString>) -> Content {
+        let texts = values.into_iter().map(|it| it.to_string().into_bytes());
+        self.add(name, texts.map(Part::Text).collect())
+    }
+
+    /// Adds a value, unless it is the default.
+    pub(crate) fn unless(self, name: &'static str, value: impl ToString, default: &str) -> Content {
+        self.texts(name, Some(value.to_string()).filter(|it| it != default))
+    }
+
+    /// Adds the content of files.
+    #[must_use]
+    pub fn files<'a>(
+        self,
+        name: &'static str,
+        files: impl IntoIterator<Item = &'a PathBuf>,
+    ) -> Content {
+        self.add(name, files.into_iter().cloned().map(Part::File).collect())
+    }
+
+    fn add(mut self, name: &'static str, parts: Vec<Part>) -> Content {
+        if !parts.is_empty() {
+            self.values.insert(name, parts);
+        }
+        self
+    }
+
+    /// The digest that the journal stores.
+    ///
+    /// # Errors
+    /// [`Failure`] if a file cannot be read.
+    pub fn digest(self) -> Result<Digest, Failure> {
+        let text = |name: &str| Part::Text(name.as_bytes().to_vec());
+        let mut parts: Vec<Part> = self.command.split(' ').map(text).collect();
+        for (name, values) in self.values {
+            parts.push(text(name));
+            parts.extend(values);
+        }
+        digest_of(&parts)
+    }
+}
+
+/// The digest of a request. A pipe can be read only once, by the call itself, so a request with a pipe never equals an
+/// earlier one.
+///
+/// # Errors
+/// [`Failure`] if a file cannot be read.
+pub fn digest_of(parts: &[Part]) -> Result<Digest, Failure> {
+    let mut digests = Vec::new();
+    for part in parts {
+        let digest = match part {
+            Part::Text(text) => Digest::of(text),
+            Part::File(path) if path.is_file() => file::digest_file(path)?,
+            Part::File(_) => random(),
+        };
+        digests.extend_from_slice(&digest.0);
+    }
+    Ok(Digest::of(&digests))
+}
+
+/// The event id of a command, and the digest of what it asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Request {
+    /// Names the command in the journal.
+    pub event: EventId,
+    content: Digest,
+    /// Whether the event id must still be shown to the user.
+    pub(super) is_new: bool,
+}
+
+impl Request {
+    /// A request that nobody can repeat with `--event-id`.
+    pub fn unrepeatable() -> Request {
+        let event = random();
+        Request {
+            event: EventId(event),
+            content: event,
+            is_new: false,
+        }
+    }
+
+    /// The event id of the second command of a call that sends two. It follows from the first one, so a repeated call
+    /// finds the outcomes of both.
+    pub(crate) fn second_event(&self) -> EventId {
+        EventId(Digest::of(self.event.0.as_bytes()))
+    }
+
+    /// The digest of the request, as stored in the envelope.
+    pub(crate) fn correlation(&self) -> EventId {
+        EventId(self.content)
+    }
+}
+
+impl Client {
+    /// Starts a request. With the event id of an earlier attempt, also returns the first outcome, if the journal has
+    /// one.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers, or if the earlier attempt asked for something else.
+    pub async fn request(
+        &self,
+        signer: &Signer,
+        event_id: Option<EventId>,
+        digest: Digest,
+    ) -> Result<(Request, Option<Submitted>), Failure> {
+        let Some(event) = event_id else {
+            let event = EventId(random());
+            let request = Request {
+                event,
+                content: digest,
+                is_new: true,
+            };
+            return Ok((request, None));
+        };
+        let request = Request {
+            event,
+            content: digest,
+            is_new: false,
+        };
+        // The second command of a call has an id that follows from the first one.
+        locked(&self.sent).get_or_insert((event, true));
+        let subject = &signer.subject.subject_id;
+        let outcome = self.ask(async |left| self.nodes.outcome(subject, &event, left).await);
+        let Some(reply) = outcome.await? else {
+            return Ok((request, None));
+        };
+        let key = IndexKey::Origin(subject.clone(), event);
+        let (position, leaf) = self.leaf(&key).await?;
+        let first_digest = stored_digest(&leaf)?;
+        if first_digest == event {
+            // The first release stored the event id instead of a digest. The journal compares the payloads.
+            return Ok((request, None));
+        }
+        if first_digest.0 != digest && !self.older_digests.contains(&first_digest.0) {
+            return Err(refused(Refusal::IdempotencyConflict));
+        }
+        let first = Submitted {
+            reply,
+            entry: None,
+            leaves: 0..0,
+            receipt: None,
+        };
+        self.report(Progress::SentBefore(position));
+        Ok((request, Some(first)))
+    }
+}
+
+/// The request digest of the command that led to this leaf.
+fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
+    let unreadable = |what: &str| {
+        let text = format!("cannot read the first outcome: {what}");
+        Failure::new(ExitCode::Error, text)
+            .hint("install the same version of redlatch as on the nodes")
+    };
+    let event = Event::from_canonical(leaf).map_err(|fault| unreadable(&fault.to_string()))?;
+    let origin = origination(&event).ok_or_else(|| unreadable(event.word()))?;
+    let envelope = CausalEnvelopeV1::from_canonical(&origin.envelope.body.0);
+    let envelope = envelope.map_err(|fault| unreadable(&fault.to_string()))?;
+    Ok(envelope.correlation_id)
+}
+
+/// The client's command that the event answers.
+fn origination(event: &Event) -> Option<&Origination> {
+    match event {
+        Event::Frozen(.., origin)
+        | Event::Withdrawn(_, origin)
+        | Event::ChallengeIssued(.., origin)
+        | Event::MissionsRecorded(_, origin) => Some(origin),
+        Event::Mission(event) => match &event.basis {
+            MissionBasis::Command(origin) => Some(origin),
+            _ => None,
+        },
+        _ => None,
+    }
+}

@@ -1,0 +1,367 @@
+//! Who can decide about the organism, and whether the others could do so without one of them.
+//!
+//! The journal refuses a change after which nobody could govern. It cannot help if the last person loses their key. So
+//! this module says beforehand on whom the organism depends.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::SubjectId;
+use redlatch_types::records::{
+    ActionClass, ActionPayload, ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1,
+    KeyPayload, ORGANISM_REALM, SubjectPayload,
+};
+
+use crate::in_force::InForce;
+
+/// Actions with which persons can repair an organism. The journal counts persons by the same actions.
+pub const RECOVERY_ACTIONS: [ActionClass; 3] = [
+    ActionClass::ConstitutionAmend,
+    ActionClass::KeyChange,
+    ActionClass::ResetFrozen,
+];
+
+/// A person who can approve, or who is the only one who can propose.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Decider {
+    /// The person.
+    pub person: SubjectId,
+    /// Whether the person has a key and a client with which they can approve.
+    pub can_approve: bool,
+    /// Whether the others could still decide without this person.
+    pub may_be_absent: bool,
+    /// How many keys the person can approve with.
+    pub keys: usize,
+    /// Whether the loss of one device would lock the person out.
+    pub needs_second_key: bool,
+}
+
+/// Why each person enrols two keys.
+pub const SECOND_KEY: &str =
+    "a person with one key is locked out when it is lost: enrol a second one";
+
+/// Everyone who matters for decisions about the organism, in the order of their names.
+pub fn of(rules: &InForce) -> Vec<Decider> {
+    let (proposers, keys) = (proposers(rules), usable_keys(rules));
+    let approvers: BTreeSet<&SubjectId> = keys.keys().copied().collect();
+    let required = rules.constitution.human_approvals_required.max(1);
+    let persons = proposers.union(&approvers);
+    let deciders = persons.map(|&person| Decider {
+        person: person.clone(),
+        can_approve: approvers.contains(person),
+        may_be_absent: can_decide_without(person, &proposers, &approvers, required),
+        keys: keys.get(person).map_or(0, Vec::len),
+        needs_second_key: keys.get(person).is_some_and(|it| is_single_device(it)),
+    });
+    deciders
+        .filter(|it| it.can_approve || !it.may_be_absent)
+        .collect()
+}
+
+/// What the proposer of a change should know about the persons after it.
+pub fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
+    let new_person = new_person(change).map(|name| {
+        format!(
+            "note: {name} becomes a new person with a voice: with an enrolled key, {name} can approve. If {name} \
+             is another client of an enrolled person, propose it with --person instead"
+        )
+    });
+    let dependence = new_dependence(rules, change).map(|names| {
+        format!(
+            "warning: after this change, nobody could decide without {names}: first enrol a key of another person"
+        )
+    });
+    let single_key = new_single_keys(rules, change)
+        .into_iter()
+        .map(|person| format!("warning: after this change, {person} has one key; {SECOND_KEY}"));
+    let notes = new_person.into_iter().chain(dependence);
+    notes.chain(single_key).collect()
+}
+
+/// Persons who need a second key after the change, and did not before.
+fn new_single_keys(rules: &InForce, change: &ActionPayload) -> Vec<SubjectId> {
+    let after = after(rules, change);
+    let before = usable_keys(rules);
+    let mut persons = Vec::new();
+    for (person, keys) in usable_keys(&after) {
+        let had_single_key = before.get(person).is_some_and(|it| is_single_device(it));
+        if is_single_device(&keys) && !had_single_key {
+            persons.push(person.clone());
+        }
+    }
+    persons
+}
+
+/// Whether a person's keys are a single one that is not in a file. A file can be copied.
+fn is_single_device(keys: &[&HumanKeyV1]) -> bool {
+    matches!(keys, [key] if key.attestation_class != AttestationClass::Software)
+}
+
+/// The name of a person whom the change adds.
+fn new_person(change: &ActionPayload) -> Option<&SubjectId> {
+    let ActionPayload::SubjectChange(change) = change else {
+        return None;
+    };
+    match &**change {
+        SubjectPayload::Enrol(it)
+            if it.actor_kind == ActorKind::Human && it.person_optional.is_none() =>
+        {
+            Some(&it.subject_id)
+        }
+        _ => None,
+    }
+}
+
+/// The persons on whom the organism depends after the change. `None` if it depends on nobody else than now, unless the
+/// change leaves a single person who can approve.
+fn new_dependence(rules: &InForce, change: &ActionPayload) -> Option<String> {
+    let after = after(rules, change);
+    let (now, then) = (needed(rules), needed(&after));
+    let left = approvers(&after).len();
+    let leaves_one = left == 1 && approvers(rules).len() > 1;
+    let depends_more = leaves_one || then.iter().any(|it| !now.contains(it));
+    // The journal refuses a change that leaves nobody.
+    (left > 0 && depends_more).then(|| then.join(" or "))
+}
+
+/// The persons that the organism cannot decide without.
+fn needed(rules: &InForce) -> Vec<String> {
+    let deciders = of(rules).into_iter().filter(|it| !it.may_be_absent);
+    deciders.map(|it| it.person.to_string()).collect()
+}
+
+/// The rules after a change, as far as they say who can decide.
+fn after(rules: &InForce, change: &ActionPayload) -> InForce {
+    let mut after = rules.clone();
+    match change {
+        ActionPayload::ConstitutionAmend(amend) => after.constitution = amend.constitution.clone(),
+        ActionPayload::SubjectChange(change) => {
+            let (name, subject) = match &**change {
+                SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => {
+                    (&it.subject_id, Some(it))
+                }
+                SubjectPayload::Revoke(name) => (name, None),
+            };
+            after.subjects.retain(|it| it.subject_id != *name);
+            after.subjects.extend(subject.cloned());
+        }
+        ActionPayload::KeyChange(change) => {
+            let (old, key) = match &**change {
+                KeyPayload::Enrol(key) => (None, Some(key)),
+                KeyPayload::Rotate(old, key) => (Some(old), Some(key)),
+                KeyPayload::Revoke(old) => (Some(old), None),
+            };
+            after.human_keys.retain(|it| Some(&it.id()) != old);
+            after.human_keys.extend(key.cloned());
+        }
+        _ => {}
+    }
+    after
+}
+
+/// Whether a person could propose a change, and enough others could approve it, if `absent` did neither.
+fn can_decide_without(
+    absent: &SubjectId,
+    proposers: &BTreeSet<&SubjectId>,
+    approvers: &BTreeSet<&SubjectId>,
+    required: u64,
+) -> bool {
+    let left = approvers.len() - usize::from(approvers.contains(absent));
+    let mut present = proposers.iter().filter(|it| **it != absent);
+    present.any(|&proposer| {
+        let others = left - usize::from(approvers.contains(proposer));
+        others as u64 >= required
+    })
+}
+
+/// Persons with a key that can decide every recovery action.
+fn approvers(rules: &InForce) -> BTreeSet<&SubjectId> {
+    usable_keys(rules).into_keys().collect()
+}
+
+/// The keys that can decide every recovery action, by person. A client of a person does not count as another person.
+/// The journal counts such clients only below `APPROVAL_LEVEL`.
+fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&HumanKeyV1>> {
+    let subjects = rules.subjects.iter().filter(|it| is_active(it));
+    let persons = subjects.filter(|it| *it.person() == it.subject_id);
+    let enrolled: BTreeSet<&SubjectId> = persons.map(|it| &it.subject_id).collect();
+    let can_approve = |key: &&HumanKeyV1| {
+        rules.is_usable(key)
+            && RECOVERY_ACTIONS.iter().all(|it| key.scopes.contains(it))
+            && enrolled.contains(&key.subject_id)
+    };
+    let mut keys: BTreeMap<&SubjectId, Vec<&HumanKeyV1>> = BTreeMap::new();
+    for key in rules.human_keys.iter().filter(can_approve) {
+        keys.entry(&key.subject_id).or_default().push(key);
+    }
+    keys
+}
+
+/// Persons with a client that can propose changes to the organism. A client without a person counts as one.
+fn proposers(rules: &InForce) -> BTreeSet<&SubjectId> {
+    let can_propose = |it: &&ClientIdentityV1| {
+        let mut scopes = it.scopes.iter();
+        is_active(it)
+            && it.actor_kind != ActorKind::Gate
+            && scopes.any(|it| it.as_str() == ORGANISM_REALM)
+    };
+    rules
+        .subjects
+        .iter()
+        .filter(can_propose)
+        .map(ClientIdentityV1::person)
+        .collect()
+}
+
+fn is_active(subject: &ClientIdentityV1) -> bool {
+    subject.revoked_at_optional.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Bytes;
+    use redlatch_types::records::AmendPayload;
+
+    use super::*;
+
+    fn revoke_key(rules: &InForce, person: &str) -> ActionPayload {
+        let mut keys = rules.human_keys.iter();
+        let key = keys.find(|it| it.subject_id.as_str() == person);
+        let key = key.expect("the person has a key").id();
+        ActionPayload::KeyChange(Box::new(KeyPayload::Revoke(key)))
+    }
+
+    #[test]
+    fn names_the_persons_without_whom_nobody_could_decide() {
+        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        let deciders = of(&rules);
+        let names: Vec<&str> = deciders.iter().map(|it| it.person.as_str()).collect();
+        assert_eq!(names, ["approver", "deputy"]);
+        assert!(deciders.iter().all(|it| it.can_approve && it.may_be_absent));
+
+        let change = revoke_key(&rules, "deputy");
+        let alone = after(&rules, &change);
+        assert_eq!(needed(&alone), ["approver"]);
+        let notes = notes(&rules, &change);
+        assert!(
+            notes[0].contains("nobody could decide without approver"),
+            "{notes:?}"
+        );
+
+        let mut both = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        both.constitution.human_approvals_required = 2;
+        assert_eq!(needed(&both), ["approver", "deputy", "operator"]);
+    }
+
+    #[test]
+    fn counts_only_persons_whose_keys_have_a_relying_party() {
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        let deputy = |it: &&mut HumanKeyV1| it.subject_id.as_str() == "deputy";
+        let key = rules.human_keys.iter_mut().find(deputy).expect("a key");
+        let listed = &rules.constitution.relying_parties[0];
+        key.relying_party_optional = Some(listed.rp_id.clone());
+        assert_eq!(approvers(&rules).len(), 2);
+        let mut constitution = rules.constitution.clone();
+        constitution.relying_parties.clear();
+        let change = ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
+        let notes = notes(&rules, &change);
+        assert!(
+            notes[0].contains("nobody could decide without approver"),
+            "{notes:?}"
+        );
+    }
+
+    #[test]
+    fn counts_no_client_of_a_person_as_another_person() {
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        let mut subjects = rules.subjects.iter_mut();
+        let deputy = subjects.find(|it| it.subject_id.as_str() == "deputy");
+        deputy.expect("a person").person_optional = Some("approver".parse().expect("a name"));
+        assert_eq!(approvers(&rules).len(), 1);
+    }
+
+    #[test]
+    fn warns_about_a_person_with_a_single_key() {
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        assert!(of(&rules).iter().all(|it| it.keys == 1));
+        assert!(
+            of(&rules).iter().all(|it| !it.needs_second_key),
+            "a file can be copied"
+        );
+        for key in &mut rules.human_keys {
+            key.attestation_class = AttestationClass::Hardware;
+        }
+        assert!(of(&rules).iter().all(|it| it.needs_second_key));
+
+        let deputy = |it: &&HumanKeyV1| it.subject_id.as_str() == "deputy";
+        let second = HumanKeyV1 {
+            credential_id: Bytes(vec![1]),
+            ..rules.human_keys.iter().find(deputy).expect("a key").clone()
+        };
+        let enrol =
+            |key: &HumanKeyV1| ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key.clone())));
+        assert_eq!(notes(&rules, &enrol(&second)), [""; 0]);
+        let mut without_deputy = rules.clone();
+        without_deputy.human_keys.retain(|it| !deputy(&it));
+        let noted = notes(&without_deputy, &enrol(&second));
+        assert!(noted[0].contains("deputy has one key"), "{noted:?}");
+
+        rules.human_keys.push(second);
+        let noted = notes(&rules, &revoke_key(&rules, "deputy"));
+        assert!(noted[0].contains("deputy has one key"), "{noted:?}");
+    }
+
+    /// An organism can have thousands of persons. Comparing each with every other one and every key takes minutes.
+    #[test]
+    fn answers_soon_for_many_persons() {
+        const ADDED: usize = 2_000;
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        let mut subjects = rules.subjects.iter();
+        let subject = subjects.find(|it| it.subject_id.as_str() == "deputy");
+        let subject = subject.expect("a person").clone();
+        let mut keys = rules.human_keys.iter();
+        let key = keys.find(|it| it.subject_id.as_str() == "deputy");
+        let key = key.expect("a key").clone();
+        for number in 0..ADDED {
+            let subject_id: SubjectId = format!("person{number}").parse().expect("a name");
+            rules.subjects.push(ClientIdentityV1 {
+                subject_id: subject_id.clone(),
+                ..subject.clone()
+            });
+            rules.human_keys.push(HumanKeyV1 {
+                subject_id,
+                ..key.clone()
+            });
+        }
+        let deciders = of(&rules);
+        assert_eq!(deciders.len(), ADDED + 2);
+        assert!(deciders.iter().all(|it| it.can_approve && it.may_be_absent));
+    }
+
+    #[test]
+    fn says_that_a_human_without_a_person_is_a_new_person() {
+        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        let enrol = |kind, person: Option<&SubjectId>| {
+            let subject = ClientIdentityV1 {
+                subject_id: "laptop".parse().expect("a name"),
+                actor_kind: kind,
+                person_optional: person.cloned(),
+                ..rules.subjects[0].clone()
+            };
+            notes(
+                &rules,
+                &ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(subject))),
+            )
+        };
+        assert!(enrol(ActorKind::Human, None)[0].contains("a new person with a voice"));
+        let approver: SubjectId = "approver".parse().expect("a name");
+        assert!(enrol(ActorKind::Human, Some(&approver)).is_empty());
+        assert!(enrol(ActorKind::Agent, None).is_empty());
+    }
+}

@@ -1,0 +1,377 @@
+//! Describes events: fields for programs, and one line for people.
+
+use redlatch_types::event::{Event, Ground};
+use redlatch_types::records::RedScope;
+use redlatch_types::time::rfc3339;
+use serde_json::Value;
+
+use crate::answer::{EventView, count};
+use crate::escape;
+
+/// The fields of an event. The match is so long that three more functions continue it.
+pub fn event_view(event: &Event) -> EventView {
+    match event {
+        Event::Bootstrapped(genesis, _) => EventView::Bootstrapped {
+            organism: genesis.organism_id().to_string(),
+            organism_name: genesis.organism_name.to_string(),
+            kind: genesis.kind.to_string(),
+            nodes: count(genesis.roster.nodes.len()),
+            verifiers: count(genesis.roster.verifiers.len()),
+        },
+        Event::Ticked(number, time, readings) => EventView::Ticked {
+            tick: number.0.into(),
+            state_time: rfc3339(*time),
+            readings: count(readings.len()),
+        },
+        Event::QuorumKeyActivated(epoch, key, transcript, _) => EventView::QuorumKeyActivated {
+            key_epoch: epoch.0.into(),
+            group_key: key.to_string(),
+            public_key_package: transcript.to_string(),
+        },
+        Event::Frozen(digest, at, intent, origin) => {
+            let (land, swap) = (intent.payload.land(), intent.payload.swap());
+            let executor = intent.executor_subject_id_optional.as_ref();
+            EventView::Frozen {
+                intent: digest.to_string(),
+                frozen_at: rfc3339(*at),
+                caller: intent.caller_subject_id.to_string(),
+                executor: executor.map(ToString::to_string),
+                action: intent.action.to_string(),
+                variant: intent.required_authority_variant.to_string(),
+                resource: intent.payload.resource().to_string(),
+                repository: land.map(|land| land.resource.repository.to_string()),
+                r#ref: land.map(|land| land.resource.reference.to_string()),
+                old: swap.map(|(old, _)| hex::encode(&old.0)),
+                new: swap.map(|(_, new)| hex::encode(&new.0)),
+                event_id: origin.event_id.to_string(),
+                expires_at: rfc3339(intent.expires_at),
+            }
+        }
+        Event::Authorized(body) => EventView::Authorized {
+            intent: body.decision.binding.intent_digest.to_string(),
+            capability: body.capability_id.to_string(),
+            label: body.decision.label.to_string(),
+            votes: count(body.votes().len()),
+        },
+        Event::Prepared(id, transaction) => EventView::Prepared {
+            transaction: id.to_string(),
+            intent: transaction.binding.intent_digest.to_string(),
+        },
+        Event::Committed(marker) => EventView::Committed {
+            marker: marker.marker.0.into(),
+            transaction: marker.transaction_id.to_string(),
+            intent: marker.intent_digest.to_string(),
+            committed_at: rfc3339(marker.committed_at),
+            effect_deadline: rfc3339(marker.effect_deadline),
+        },
+        other => end_or_effect(other),
+    }
+}
+
+/// Events that end an action, and events about its effect.
+fn end_or_effect(event: &Event) -> EventView {
+    match event {
+        Event::Aborted(id, intent, reason) => EventView::Aborted {
+            transaction: id.to_string(),
+            intent: intent.to_string(),
+            reason: format!("{reason:?}"),
+        },
+        Event::Withdrawn(intent, origin) => EventView::Withdrawn {
+            intent: intent.to_string(),
+            caller: origin.subject_id.to_string(),
+            event_id: origin.event_id.to_string(),
+        },
+        Event::Declined(intent, person, reason) => EventView::Declined {
+            intent: intent.to_string(),
+            person: person.to_string(),
+            reason: reason.to_string(),
+        },
+        Event::EffectClaimed(id, marker, key, _) => EventView::EffectClaimed {
+            transaction: id.to_string(),
+            marker: marker.0.into(),
+            effect_key: key.to_string(),
+        },
+        Event::EffectReported(id, outcome, head, _) => EventView::EffectReported {
+            transaction: id.to_string(),
+            outcome: outcome.to_string(),
+            head: hex::encode(&head.0),
+        },
+        Event::EffectWithheld(id, marker) => EventView::EffectWithheld {
+            transaction: id.to_string(),
+            marker: marker.0.into(),
+        },
+        other => question_or_answer(other),
+    }
+}
+
+/// What persons are asked, what they answer, and the events of missions.
+fn question_or_answer(event: &Event) -> EventView {
+    match event {
+        Event::ChallengeIssued(id, challenge, _) => EventView::ChallengeIssued {
+            challenge: id.to_string(),
+            intent: challenge.binding.intent_digest.to_string(),
+            approver: challenge.approver_subject_id.to_string(),
+        },
+        Event::ApprovalRecorded(intent, person, approval) => EventView::ApprovalRecorded {
+            intent: intent.to_string(),
+            approver: person.to_string(),
+            challenge: approval.challenge_id.to_string(),
+        },
+        Event::DeclineRecorded(intent, person, decline) => EventView::DeclineRecorded {
+            intent: intent.to_string(),
+            person: person.to_string(),
+            challenge: decline.assertion.challenge_id.to_string(),
+            reason: decline.reason.to_string(),
+        },
+        Event::Mission(event) => EventView::Mission {
+            mission: event.mission.id().to_string(),
+            head: event.head.into(),
+            change: event.change.word().to_owned(),
+        },
+        Event::MissionsRecorded(count, origin) => EventView::MissionsRecorded {
+            records: (*count).into(),
+            by: origin.subject_id.to_string(),
+        },
+        other => organism_change(other),
+    }
+}
+
+/// Events that change the organism.
+fn organism_change(event: &Event) -> EventView {
+    match event {
+        Event::Activated(id, marker, receipt) => EventView::Activated {
+            transaction: id.to_string(),
+            marker: marker.0.into(),
+            autonomy_epoch: receipt.activated_autonomy_epoch.0.into(),
+        },
+        Event::ConstitutionAmended(constitution) => EventView::ConstitutionAmended {
+            constitution_epoch: constitution.constitution_epoch.0.into(),
+            constitution: constitution.digest().to_string(),
+        },
+        Event::GrantGiven(replaced, grant) => EventView::GrantGiven {
+            grant: grant.id().to_string(),
+            replaces: replaced.as_ref().map(ToString::to_string),
+        },
+        Event::SubjectChanged(subject) => EventView::SubjectChanged {
+            subject: subject.subject_id.to_string(),
+            revoked: subject.revoked_at_optional.is_some(),
+        },
+        Event::HumanKeyChanged(key) => EventView::HumanKeyChanged {
+            key: key.id().to_string(),
+            subject: key.subject_id.to_string(),
+            revoked: key.revoked_at_optional.is_some(),
+        },
+        Event::RosterChanged(roster) => EventView::RosterChanged {
+            roster_epoch: roster.roster_epoch.0.into(),
+        },
+        Event::NodeRejoined(roster, _) => EventView::NodeRejoined {
+            roster_epoch: roster.roster_epoch.0.into(),
+        },
+        Event::BootCounted(claim, _) => EventView::BootCounted {
+            verifier: claim.verifier_id.to_string(),
+            boot: claim.generation.into(),
+        },
+        Event::QuorumKeyVoided(epoch) => EventView::QuorumKeyVoided {
+            key_epoch: epoch.0.into(),
+        },
+        Event::GroundsReset(grounds) => EventView::GroundsReset {
+            grounds: grounds
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join(" "),
+        },
+        Event::RootActed(act, ground, _) => EventView::RootActed {
+            act: act.number.into(),
+            ground: ground
+                .as_ref()
+                .map_or_else(|| "none".to_owned(), ground_words),
+        },
+        Event::FeatureLevelRaised(level, _) => EventView::FeatureLevelRaised {
+            feature_level: (*level).into(),
+        },
+        Event::EffectResolved(id, outcome, head) => EventView::EffectResolved {
+            transaction: id.to_string(),
+            outcome: outcome.to_string(),
+            head: hex::encode(&head.0),
+        },
+        other => stop_or_journal_event(other),
+    }
+}
+
+/// Events about stops, and about the journal itself.
+fn stop_or_journal_event(event: &Event) -> EventView {
+    match event {
+        Event::RedLatched(receipt, place, ground, _) => EventView::RedLatched {
+            latch: receipt.latch_epoch.0.into(),
+            outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
+            chain: format!("{place:?}"),
+            latched_at: rfc3339(receipt.latched_at),
+            ground: ground_words(ground),
+        },
+        Event::RedChained(epoch, root) => EventView::RedChained {
+            outbox_epoch: epoch.0.into(),
+            root: root.to_string(),
+        },
+        Event::GrantRevoked(grant) => EventView::GrantRevoked {
+            grant: grant.to_string(),
+        },
+        Event::GrantDemoted(grant, fresh) => EventView::GrantDemoted {
+            grant: grant.to_string(),
+            becomes: fresh.id().to_string(),
+        },
+        Event::SafetyIntentStored(_) => EventView::SafetyIntentStored {},
+        Event::SafetyPrepared(id, ..) => EventView::SafetyPrepared {
+            transaction: id.to_string(),
+        },
+        Event::LatchCommitting(latch, id) => EventView::LatchCommitting {
+            latch: latch.0.into(),
+            transaction: id.to_string(),
+        },
+        Event::SafetyTerminal(latch, id) => EventView::SafetyTerminal {
+            latch: latch.0.into(),
+            transaction: id.to_string(),
+        },
+        Event::SafetyCommitted(marker) => EventView::SafetyCommitted {
+            marker: marker.marker.0.into(),
+            transaction: marker.transaction_id.to_string(),
+        },
+        Event::StopPathProven(as_of, ..) => EventView::StopPathProven {
+            as_of: rfc3339(*as_of),
+        },
+        Event::RollbackOrdered(order) => EventView::RollbackOrdered {
+            transaction: order.transaction_id.to_string(),
+            latch: order.latch_epoch.0.into(),
+            undoes: order.compensates.to_string(),
+            plan: order.plan.word().to_owned(),
+            resource: order.resource.to_string(),
+        },
+        Event::EpochPublished(epoch) => EventView::EpochPublished {
+            autonomy_epoch: epoch.autonomy_epoch.0.into(),
+            mode: epoch.active_mode.to_string(),
+        },
+        Event::OutboxAcknowledged(latch, _) => EventView::OutboxAcknowledged {
+            latch: latch.0.into(),
+        },
+        Event::Refused(subject, refusal, command) => EventView::Refused {
+            subject: subject.to_string(),
+            code: refusal.code().to_owned(),
+            command: command.to_string(),
+        },
+        Event::StateRoot(root) => EventView::StateRoot {
+            authority: root.authority_digest.to_string(),
+            term: root.term.into(),
+            index: root.index.into(),
+            size: root.size.into(),
+        },
+        _ => EventView::Unknown,
+    }
+}
+
+/// Names and values of an event's fields, without empty fields.
+pub fn fields(event_view: &EventView) -> Vec<(String, String)> {
+    let value = serde_json::to_value(event_view).unwrap_or_default();
+    let fields = value["fields"].as_object().into_iter().flatten();
+    let texts = fields.filter_map(|(name, value)| {
+        let text = match value {
+            Value::Null => return None,
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        Some((name.clone(), text))
+    });
+    texts.collect()
+}
+
+/// The name of an event.
+pub fn word(event_view: &EventView) -> String {
+    let value = serde_json::to_value(event_view).unwrap_or_default();
+    value["event"].as_str().unwrap_or_default().to_owned()
+}
+
+/// One line for people, with shortened digests. Escapes each value.
+pub fn line(event_view: &EventView) -> String {
+    let fields = fields(event_view);
+    let words = fields.iter().map(|(name, text)| {
+        let value = escape::field(name, text);
+        match value.contains(' ') {
+            // A quotation mark in the text must not end the value.
+            true => format!("{name}=\"{}\"", value.replace('"', "\\\"")),
+            false => format!("{name}={}", short(&value)),
+        }
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// Shortens a digest. Returns any other text unchanged.
+pub fn short(text: &str) -> String {
+    let digest = text.len() >= 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    match digest {
+        true => format!("{}…", &text[..12]),
+        false => text.to_owned(),
+    }
+}
+
+fn ground_words(ground: &Ground) -> String {
+    let scopes: Vec<String> = ground
+        .scopes
+        .iter()
+        .map(|scope| match scope {
+            RedScope::Everything => "everything".to_owned(),
+            other => format!("{other:?}"),
+        })
+        .collect();
+    format!(
+        "{} by {}: {}",
+        ground.number,
+        ground.cause,
+        scopes.join(", ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::{SubjectId, TickNumber};
+
+    use super::*;
+
+    #[test]
+    fn a_line_has_field_names_and_short_digests() {
+        let event = Event::Ticked(TickNumber(7), 1_700_000_000_000, vec![]);
+        assert_eq!(
+            line(&event_view(&event)),
+            "tick=7 state_time=2023-11-14T22:13:20.000Z readings=0"
+        );
+        let subject: SubjectId = "agent".parse().expect("a name");
+        let digest = redlatch_types::Digest([0xab; 32]);
+        let event = Event::Refused(subject, redlatch_types::Refusal::Frozen, digest);
+        assert_eq!(
+            line(&event_view(&event)),
+            "subject=agent code=frozen command=abababababab…"
+        );
+    }
+
+    #[test]
+    fn a_text_cannot_add_a_field_or_pass_for_another() {
+        let ordered = |resource: &str| {
+            let event = EventView::RollbackOrdered {
+                transaction: String::new(),
+                latch: 1_u64.into(),
+                undoes: String::new(),
+                plan: String::new(),
+                resource: resource.to_owned(),
+            };
+            line(&event)
+        };
+        let forged = ordered("a\" latch=\"2");
+        assert!(
+            forged.ends_with("resource=\"a\\\" latch=\\\"2\""),
+            "{forged}"
+        );
+        let alike = ordered("refs/heads/m\u{430}in");
+        assert!(
+            alike.ends_with("resource=refs/heads/m\\u{430}in"),
+            "{alike}"
+        );
+    }
+}

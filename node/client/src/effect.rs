@@ -1,0 +1,391 @@
+//! An enrolled effector claims a committed effect, carries it out, and reports the outcome.
+//!
+//! ```text
+//!   claim: proven marker ─▶ the actuator answers ─▶ EffectClaim, applied ─▶ fresh statuses, the actuator's beat
+//!                                                                             └─▶ token: carry out the effect now
+//!   report: done, failed or outcome_unknown ─▶ the resource is free again
+//!   report --rollback: outcome of the rollback that a stop ordered ─▶ free if undone, else frozen until a reset
+//! ```
+//!
+//! An effector is an enrolled program that changes something outside the journal, for example a release channel. The
+//! marker is the journal's numbered record of a COMMIT.
+//!
+//! The effector passes the token to the resource that it changes. The resource must refuse every token that is not
+//! higher than the last one. A repeated claim is the same claim, because its key is derived from the marker.
+//!
+//! The nodes are not trusted. The voters and the size of their majority come from the roster, which is proven from the
+//! genesis on. A recovery of the journal voids all earlier markers, also those that the journal still has. Effectors
+//! cannot claim landings: only a gate can.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_gate::rollbacks::{self, NoMajority};
+use redlatch_gate::rules::status::{Judgement, Question, Waiting, judge};
+use redlatch_gate::rules::token::{Token, check_history};
+use redlatch_gate::{Bounds, GateError};
+use redlatch_journal::IndexKey;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::records::{
+    CommitMarkerV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind, PositiveAuthorityTransactionV1,
+    SovereignActionIntentV1, Text,
+};
+use redlatch_types::{
+    Bytes, Canonical, Digest, Envelope, IntentDigest, MarkerNumber, NodeId, TransactionId,
+};
+
+use crate::answer::{Claimed, Reported};
+use crate::client::{Client, Signer, random};
+use crate::failure::{Failure, refused, unexpected_answer};
+
+/// Timeout for a node to confirm that nothing stops the effect.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The hint after an outage.
+const CLAIM_AGAIN: &str = "do not carry out the effect yet; run redlatch effect claim again";
+
+/// How a claimed effect, or its rollback, has ended.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// Digest of the intent.
+    pub intent: IntentDigest,
+    /// The outcome.
+    pub outcome: OutcomeKind,
+    /// Current head of the resource, hexadecimal. Default: the intended head for `done`, the old one for `failed`.
+    pub head: Option<String>,
+    /// Explanation for people.
+    pub detail: String,
+    /// Whether this is about the rollback that a stop ordered. `done` then means that the old head is restored.
+    pub rollback: bool,
+}
+
+/// A committed effect with a proven marker.
+struct Committed {
+    intent: SovereignActionIntentV1,
+    marker: CommitMarkerV1,
+    /// The history in which the marker is proven.
+    history: u64,
+}
+
+impl Client {
+    /// Claims a committed effect. Carry it out only after success, and then at once.
+    ///
+    /// # Errors
+    /// [`Failure`] if the effect is not committed, if a stop covers it, or if that is not known.
+    pub async fn claim_effect(&self, intent: IntentDigest) -> Result<Claimed, Failure> {
+        let client = &self.for_call().await?;
+        let (signer, _) = client.signer().await?;
+        let voters = client.voters()?;
+        // Without the actuator, a RED that no node has yet would go unnoticed.
+        client.hold_line()?;
+        let committed = Committed::fetch(client, intent).await?;
+        claim(client, &signer, &voters, intent, &committed).await
+    }
+
+    /// Reports how a claimed effect or its rollback ended.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses it, or if no node answers.
+    pub async fn report_effect(&self, request: &Report) -> Result<Reported, Failure> {
+        let client = &self.for_call().await?;
+        let (signer, _) = client.signer().await?;
+        let target = match request.rollback {
+            true => ReportTarget::of_rollback(client, &signer, request.intent).await?,
+            false => ReportTarget::of_effect(&Committed::fetch(client, request.intent).await?),
+        };
+        let record = EffectOutcomeV1 {
+            transaction_id: target.transaction_id,
+            marker: target.marker,
+            claim_digest: target.claim_digest,
+            outcome: request.outcome,
+            observed_head: target.observed(request.outcome, request.head.as_deref())?,
+            detail: Text::lossy(&request.detail),
+        };
+        report(client, &signer, &record).await
+    }
+}
+
+impl Committed {
+    /// Fetches the intent and the marker, with their proofs.
+    async fn fetch(client: &Client, digest: IntentDigest) -> Result<Committed, Failure> {
+        let at = |key: IndexKey| At::IndexKey(key.to_bytes());
+        let (frozen, _) = client.proven(at(IndexKey::Frozen(digest))).await?;
+        let capability = match fetch_event(client, IndexKey::Authorized(digest)).await? {
+            Event::Authorized(body) => body.capability_id,
+            _ => return Err(not_committed()),
+        };
+        let id = PositiveAuthorityTransactionV1::id_of(&capability);
+        // Check that the marker exists before waiting for its proof.
+        fetch_event(client, IndexKey::Committed(id)).await?;
+        let (committed, origin) = client.proven(at(IndexKey::Committed(id))).await?;
+        match (frozen, committed) {
+            (Event::Frozen(found, _, intent, _), Event::Committed(marker))
+                if found == digest
+                    && intent.digest() == digest
+                    && marker.intent_digest == digest =>
+            {
+                Ok(Committed {
+                    intent: *intent,
+                    marker: *marker,
+                    history: origin.history,
+                })
+            }
+            _ => Err(not_committed()),
+        }
+    }
+
+    /// The old and the new head, if an effector may carry out this effect.
+    fn swap(&self) -> Result<(&Bytes, &Bytes), Failure> {
+        let payload = &self.intent.payload;
+        let refuse = |text: String| Failure::new(ExitCode::Refused, text);
+        match (payload.land(), payload.swap()) {
+            (None, Some(swap)) => Ok(swap),
+            (Some(_), _) => Err(refuse("an effector cannot claim a landing".to_owned())
+                .hint("its gate claims it when the branch is pushed: run redlatch land")),
+            (None, None) => {
+                let text = format!("{} has no external effect", payload.class());
+                Err(refuse(text).hint("there is nothing to do: the change is already in force"))
+            }
+        }
+    }
+
+    /// Builds the claim. It is always the same for the same effect.
+    fn claim(&self) -> EffectClaimV1 {
+        let marker = &self.marker;
+        EffectClaimV1 {
+            transaction_id: marker.transaction_id,
+            marker: marker.marker,
+            resource_id: self.intent.payload.resource().id(),
+            effect_key: Digest::of_parts(&[
+                b"redlatch/v1/effect-key\0",
+                &marker.transaction_id.0.0,
+                &marker.marker.0.to_be_bytes(),
+            ]),
+        }
+    }
+}
+
+/// Fetches the event of a leaf, without a proof. If there is no such leaf, the effect is not committed.
+async fn fetch_event(client: &Client, key: IndexKey) -> Result<Event, Failure> {
+    let at = At::IndexKey(key.to_bytes());
+    match client
+        .ask(async |left| client.nodes.leaf(at, left).await)
+        .await
+    {
+        Ok((_, bytes)) => Event::from_canonical(&bytes)
+            .map_err(|error| Failure::new(ExitCode::Error, error.to_string())),
+        Err(CallError::Absent(_)) => Err(not_committed()),
+        Err(other) => Err(other.into()),
+    }
+}
+
+fn not_committed() -> Failure {
+    Failure::new(
+        ExitCode::Refused,
+        "not committed: there is no effect to carry out",
+    )
+}
+
+async fn claim(
+    client: &Client,
+    signer: &Signer,
+    voters: &[(NodeId, &str)],
+    intent: IntentDigest,
+    committed: &Committed,
+) -> Result<Claimed, Failure> {
+    let (old, new) = committed.swap()?;
+    let claim = committed.claim();
+    let first_number = client.rosters().first_number();
+    check_history(claim.marker, first_number).map_err(GateError::from)?;
+    let fresh = Bounds::default().hold_line_freshness;
+    // A claim reserves its resource until it is reported, so make none during an outage. The last check handles a hold,
+    // because an earlier claim may need a report.
+    if let Err(failure) = client.permits(&committed.intent, fresh).await
+        && failure.code != ExitCode::Refused
+    {
+        return Err(match failure.code {
+            ExitCode::Unavailable => failure.hint(CLAIM_AGAIN),
+            _ => failure,
+        });
+    }
+    let scope = *client.signed_status().await?.scope();
+    let command = RawCommand::ClaimEffect(signer.seal(scope, &claim));
+    match submit(client, &command).await? {
+        Accepted::EffectClaimed(marker) if marker == claim.marker => {}
+        other => return Err(unexpected_answer(&other)),
+    }
+    let token = Token {
+        history: committed.history,
+        marker: claim.marker,
+    };
+    check_nodes(client, voters, intent, token).await?;
+    // Ask the actuator last, because its answer may be the least old.
+    let permitted = client.permits(&committed.intent, fresh).await;
+    permitted.map_err(not_permitted)?;
+    Ok(Claimed {
+        intent: intent.to_string(),
+        history: token.history.into(),
+        marker: token.marker.0.into(),
+        effect_key: claim.effect_key.to_string(),
+        resource: committed.intent.payload.resource().to_string(),
+        old: hex::encode(&old.0),
+        new: hex::encode(&new.0),
+    })
+}
+
+/// Extends a failure after the claim. The claim may be a repeat, so the effect may already have been carried out.
+fn not_permitted(mut failure: Failure) -> Failure {
+    if failure.code == ExitCode::Refused {
+        failure.text = format!("claimed, but refused now: {}", failure.text);
+        failure.hint(
+                "do not carry it out. Report the real outcome: `failed` if it was not carried out, `done` if it was \
+                 carried out earlier, `outcome_unknown` if you do not know",
+        )
+    } else {
+        failure.text = format!("claimed, but not confirmed by the nodes: {}", failure.text);
+        failure.hint(CLAIM_AGAIN)
+    }
+}
+
+/// Asks every voter whether anything stops the effect now. A single stop denies it; a majority must permit it.
+async fn check_nodes(
+    client: &Client,
+    voters: &[(NodeId, &str)],
+    intent: IntentDigest,
+    token: Token,
+) -> Result<(), Failure> {
+    let nonce = random();
+    let questions = voters.iter().map(|(id, name)| async move {
+        let status = client.nodes.status(name, nonce, Some(intent), NODE_TIMEOUT);
+        (*id, status.await)
+    });
+    let mut statuses = BTreeMap::new();
+    for (id, status) in futures::future::join_all(questions).await {
+        if let Ok(status) = status
+            && status.record().node_id == id
+        {
+            statuses.insert(id, status.record().clone());
+        }
+    }
+    let roster = client.rosters().roster();
+    let question = Question {
+        token,
+        roster: roster.roster_epoch,
+        majority: roster.majority(),
+    };
+    match judge(&question, &statuses, Waiting::Over) {
+        Judgement::Permit => Ok(()),
+        Judgement::Deny(why) => Err(not_permitted(Failure::new(
+            ExitCode::Refused,
+            why.to_string(),
+        ))),
+        Judgement::Wait | Judgement::NoMajority => {
+            let (answered, total) = (statuses.len(), voters.len());
+            let text =
+                format!("only {answered} of {total} nodes confirm that nothing stops the effect");
+            Err(not_permitted(Failure::new(ExitCode::Unavailable, text)))
+        }
+    }
+}
+
+/// The effect or rollback whose outcome is reported.
+struct ReportTarget {
+    transaction_id: TransactionId,
+    marker: MarkerNumber,
+    /// Digest of the claim, or of the rollback order.
+    claim_digest: Digest,
+    /// Head of the resource if the outcome is `done`.
+    done: Bytes,
+    /// Head of the resource if the outcome is `failed`.
+    failed: Bytes,
+}
+
+impl ReportTarget {
+    fn of_effect(committed: &Committed) -> ReportTarget {
+        let claim = committed.claim();
+        let heads = committed.intent.payload.swap();
+        let (failed, done) =
+            heads.map_or_else(Default::default, |(old, new)| (old.clone(), new.clone()));
+        ReportTarget {
+            transaction_id: claim.transaction_id,
+            marker: claim.marker,
+            claim_digest: Digest::of(&claim.to_canonical()),
+            done,
+            failed,
+        }
+    }
+
+    /// Finds the rollback order for an intent. A majority must list it as open, and its receipt must be valid.
+    async fn of_rollback(
+        client: &Client,
+        signer: &Signer,
+        intent: IntentDigest,
+    ) -> Result<ReportTarget, Failure> {
+        let voters = client.voters()?;
+        let majority = client.rosters().roster().majority();
+        let executor = &signer.subject.subject_id;
+        let names = voters.iter().map(|(_, name)| *name);
+        let open =
+            rollbacks::fetch_orders(&client.nodes, names, majority, executor, NODE_TIMEOUT).await;
+        let open = open.map_err(|NoMajority(answered)| {
+            let text = format!(
+                "only {answered} of {} nodes answered which rollbacks are open",
+                voters.len()
+            );
+            Failure::new(ExitCode::Unavailable, text)
+        })?;
+        let mut orders = open.into_iter().map(|it| it.order);
+        let order = orders.find(|it| it.intent_digest == intent);
+        let order = order.ok_or_else(|| {
+            Failure::new(ExitCode::Refused, "no rollback is open for this intent")
+                .hint("redlatch red show lists all rollbacks")
+        })?;
+        let key = IndexKey::Committed(order.transaction_id);
+        let (event, _) = client.proven(At::IndexKey(key.to_bytes())).await?;
+        if !matches!(event, Event::RollbackOrdered(found) if *found == order) {
+            let text = "the nodes show a rollback order that is not in the journal";
+            return Err(Failure::new(ExitCode::Error, text));
+        }
+        Ok(ReportTarget {
+            transaction_id: order.transaction_id,
+            marker: order.marker,
+            claim_digest: order.digest(),
+            done: order.old,
+            failed: order.new,
+        })
+    }
+
+    /// The head in `--head`, or else the head that fits the outcome.
+    fn observed(&self, outcome: OutcomeKind, head: Option<&str>) -> Result<Bytes, Failure> {
+        if let Some(text) = head {
+            let refuse = |error| Failure::new(ExitCode::Usage, format!("--head: {error}"));
+            return hex::decode(text).map(Bytes).map_err(refuse);
+        }
+        Ok(match outcome {
+            OutcomeKind::Done => self.done.clone(),
+            OutcomeKind::Failed => self.failed.clone(),
+            OutcomeKind::OutcomeUnknown => Bytes::default(),
+        })
+    }
+}
+
+async fn report(
+    client: &Client,
+    signer: &Signer,
+    record: &EffectOutcomeV1,
+) -> Result<Reported, Failure> {
+    let scope = *client.signed_status().await?.scope();
+    let envelope: Envelope = signer.seal(scope, record);
+    submit(client, &RawCommand::ReportOutcome(envelope)).await?;
+    Ok(Reported {
+        transaction: record.transaction_id.to_string(),
+        outcome: record.outcome.to_string(),
+    })
+}
+
+async fn submit(client: &Client, command: &RawCommand) -> Result<Accepted, Failure> {
+    client.submit(command).await?.accepted().map_err(refused)
+}

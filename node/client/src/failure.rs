@@ -1,0 +1,174 @@
+//! Why a call has failed, and what the caller can do.
+
+use std::fmt;
+
+use redlatch_link::exit::{self, ExitCode};
+use redlatch_types::event::Accepted;
+use redlatch_types::{EventId, Refusal};
+
+/// The failure of a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// The kind of failure. It is also the exit code of the tool.
+    pub code: ExitCode,
+    /// One sentence: what failed, with the names involved.
+    pub text: String,
+    /// One sentence: what the reader can do.
+    pub hint: Option<String>,
+    /// The refusal, if the journal has refused the request or would refuse it.
+    pub refusal: Option<Refusal>,
+    /// The event id under which the journal may have the request. For a RED, it is the id of the order.
+    pub event_id: Option<EventId>,
+    /// Whether the caller has supplied that id.
+    pub is_repeat: bool,
+}
+
+impl Failure {
+    /// A failure without advice.
+    pub fn new(code: ExitCode, text: impl Into<String>) -> Failure {
+        Failure {
+            code,
+            text: text.into(),
+            hint: None,
+            refusal: None,
+            event_id: None,
+            is_repeat: false,
+        }
+    }
+
+    /// A refusal, in other words than its general ones.
+    pub(crate) fn of_refusal(refusal: Refusal, text: impl Into<String>) -> Failure {
+        Failure {
+            refusal: Some(refusal),
+            ..Failure::new(ExitCode::Refused, text)
+        }
+    }
+
+    /// Adds a hint.
+    #[must_use]
+    pub fn hint(mut self, hint: impl Into<String>) -> Failure {
+        self.hint = Some(hint.into());
+        self
+    }
+
+    /// Whether the same request, unchanged, may succeed later and cannot have a second effect. If an outage has ended a
+    /// request that has an event id, a retry is safe only with that id.
+    pub fn is_retry_safe(&self) -> bool {
+        match (self.code, self.event_id) {
+            (ExitCode::Unavailable, None) => true,
+            (ExitCode::Unavailable | ExitCode::Indeterminate, Some(_)) => self.is_repeat,
+            _ => false,
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = exit::Failure {
+            code: self.code,
+            text: self.text.clone(),
+            hint: self.hint.clone(),
+        };
+        shown.fmt(f)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+impl<E: Into<exit::Failure>> From<E> for Failure {
+    fn from(error: E) -> Failure {
+        let exit::Failure { code, text, hint } = error.into();
+        Failure {
+            hint,
+            ..Failure::new(code, text)
+        }
+    }
+}
+
+/// The failure of a call that can have an answer although it fails, such as a check that does not pass.
+#[derive(Debug, thiserror::Error)]
+#[error("{failure}")]
+pub struct Unsuccessful<T> {
+    /// Why the call is no success.
+    pub failure: Failure,
+    /// The answer, if the call came so far.
+    pub answer: Option<Box<T>>,
+}
+
+impl<T> Unsuccessful<T> {
+    /// The answer, as an error if there is a failure.
+    pub(crate) fn unless(failure: Option<Failure>, answer: T) -> Result<T, Unsuccessful<T>> {
+        let Some(failure) = failure else {
+            return Ok(answer);
+        };
+        let answer = Some(Box::new(answer));
+        Err(Unsuccessful { failure, answer })
+    }
+}
+
+impl<T> From<Failure> for Unsuccessful<T> {
+    fn from(failure: Failure) -> Unsuccessful<T> {
+        let answer = None;
+        Unsuccessful { failure, answer }
+    }
+}
+
+impl<T> From<Unsuccessful<T>> for Failure {
+    fn from(error: Unsuccessful<T>) -> Failure {
+        error.failure
+    }
+}
+
+/// The failure for a refusal by the journal.
+pub fn refused(refusal: Refusal) -> Failure {
+    Failure::of_refusal(refusal, format!("refused: {refusal}")).hint(refusal.hint())
+}
+
+/// The failure for an answer that does not fit the command.
+pub fn unexpected_answer(accepted: &Accepted) -> Failure {
+    let text = format!("unexpected answer from a node: {accepted:?}");
+    Failure::new(ExitCode::Error, text)
+}
+
+/// The failure for a request that is wrong in itself.
+pub(crate) fn usage(text: &str) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Digest;
+
+    use super::*;
+
+    #[test]
+    fn a_refusal_has_its_own_exit_code_and_hint() {
+        let failure = refused(Refusal::Frozen);
+        assert_eq!(failure.code, ExitCode::Refused);
+        assert_eq!(failure.refusal, Some(Refusal::Frozen));
+        assert!(failure.to_string().contains("frozen"), "{failure}");
+        assert_eq!(failure.hint.as_deref(), Some(Refusal::Frozen.hint()));
+    }
+
+    #[test]
+    fn a_request_that_was_sent_is_safe_to_retry_only_with_its_event_id() {
+        let is_safe = |code, event_id, is_repeat| {
+            let failure = Failure::new(code, "failed");
+            Failure {
+                event_id,
+                is_repeat,
+                ..failure
+            }
+            .is_retry_safe()
+        };
+        let id = Some(EventId(Digest::ZERO));
+        assert!(is_safe(ExitCode::Unavailable, None, false));
+        assert!(!is_safe(ExitCode::Indeterminate, None, false));
+        for code in [ExitCode::Unavailable, ExitCode::Indeterminate] {
+            assert!(!is_safe(code, id, false) && is_safe(code, id, true));
+        }
+        for code in [ExitCode::Error, ExitCode::Usage, ExitCode::Refused] {
+            assert!(!is_safe(code, None, false) && !is_safe(code, id, true));
+        }
+    }
+}

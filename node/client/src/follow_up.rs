@@ -1,0 +1,70 @@
+//! What must happen after a call has succeeded, and who does it.
+
+use std::fmt;
+
+use redlatch_types::records::OrganismKind;
+use redlatch_types::{IntentDigest, MissionNumber, SubjectId};
+
+use crate::authenticator::command_for_person;
+
+/// An answer, and the step that must follow it.
+#[derive(Debug, PartialEq)]
+pub struct Answered<T> {
+    /// The answer.
+    pub answer: T,
+    /// `None` if the organism goes on by itself.
+    pub next: Option<FollowUp>,
+}
+
+/// The next step. Its text names the command that makes it. The kind of organism says where persons decide.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FollowUp {
+    /// Persons must decide this intent.
+    Approve {
+        /// The intent.
+        intent: IntentDigest,
+        /// How many other intents wait for persons.
+        others: usize,
+        /// The kind of organism.
+        kind: OrganismKind,
+    },
+    /// This agent must say that it is ready for the mission.
+    StoreReadiness(MissionNumber, SubjectId),
+    /// The agent must prove the steps of the phase readiness.
+    ProveReadiness(MissionNumber),
+    /// A person must confirm the scope of the mission.
+    Confirm(MissionNumber, OrganismKind),
+}
+
+impl fmt::Display for FollowUp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FollowUp::Approve {
+                intent,
+                others,
+                kind,
+            } => {
+                let command = command_for_person(*kind, format!("redlatch approve {intent}"));
+                match others {
+                    0 => f.write_str(&command),
+                    _ => write!(f, "{command}\n{others} more wait for persons"),
+                }
+            }
+            FollowUp::StoreReadiness(mission, agent) => write!(
+                f,
+                "{agent} runs redlatch mission new FILE --renew {}",
+                mission.id()
+            ),
+            FollowUp::ProveReadiness(mission) => write!(
+                f,
+                "prove the readiness; redlatch mission next {} says how",
+                mission.id()
+            ),
+            FollowUp::Confirm(mission, kind) => {
+                let confirm = format!("redlatch mission confirm {}", mission.id());
+                write!(f, "a person runs {}", command_for_person(*kind, confirm))
+            }
+        }
+    }
+}

@@ -1,0 +1,582 @@
+//! Calls git in a controlled way: only the named repository and its objects influence the result.
+//!
+//! ```text
+//!   Git ── cleared environment, no hooks, no system or user configuration, no replace objects,
+//!          no lazy fetch, this machine only ──▶ git ──▶ exit code, standard output
+//! ```
+//!
+//! A call to a remote repository ([`Git::for_remote`]) also uses the caller's environment and configuration, because
+//! these say how to connect. The rules about objects stay the same.
+//!
+//! Commits are hashed again here. This module judges nothing else in a repository.
+
+mod reason;
+mod transport;
+
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::io::{self, Seek, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+
+use futures::future::try_join;
+use redlatch_gate::GateError;
+use redlatch_link::exit::{ExitCode, ProcessError};
+use redlatch_link::world;
+use sha1_checked::Sha1;
+use sha2::{Digest as _, Sha256};
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use crate::environment::{self, blocking};
+
+pub use reason::{lines, reason};
+pub use transport::{Obstacle, obstacle, settings_around_caller};
+
+/// A git call failed.
+#[derive(Debug, thiserror::Error)]
+pub enum GitError {
+    /// Git is not installed.
+    #[error("git is not installed, or not on the PATH")]
+    Missing,
+    /// Git could not be started.
+    #[error("cannot start git")]
+    Start(#[source] io::Error),
+    /// Git ended with an error.
+    #[error("git {command} failed: {stderr}")]
+    Failed {
+        /// The git subcommand.
+        command: String,
+        /// The reason in git's own words.
+        stderr: String,
+    },
+    /// Git took too long, and was ended.
+    #[error("git {command} did not end within {seconds} seconds")]
+    TimeLimit {
+        /// The git subcommand.
+        command: String,
+        /// The time that it had.
+        seconds: u64,
+    },
+    /// Git could not reach a remote repository.
+    #[error("{obstacle}: {reason}")]
+    Unreached {
+        /// What prevents the connection.
+        obstacle: Obstacle,
+        /// The reason in git's own words.
+        reason: String,
+    },
+    /// Git's output does not have the documented format.
+    #[error("cannot parse the output of git {0}")]
+    Unreadable(&'static str),
+    /// The commit does not exist.
+    #[error("commit {0} does not exist in the repository")]
+    NoCommit(String),
+    /// The content of an object does not match its id.
+    #[error("the content of object {0} does not match its id")]
+    NotItself(String),
+}
+
+impl ProcessError for GitError {
+    fn code(&self) -> ExitCode {
+        match self {
+            GitError::NoCommit(_) | GitError::NotItself(_) => ExitCode::Refused,
+            GitError::Unreached { obstacle, .. } => obstacle.code(),
+            _ => ExitCode::Error,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        let hint = match self {
+            GitError::Missing => "install git",
+            GitError::NoCommit(_) => {
+                "name a commit that the repository has; fetch it first if necessary"
+            }
+            GitError::Unreached { obstacle, .. } => obstacle.hint(),
+            GitError::NotItself(_) => "do not trust this repository; run git fsck in a copy of it",
+            _ => return None,
+        };
+        Some(hint.to_owned())
+    }
+}
+
+/// The hash function for object ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ObjectFormat {
+    /// 20 bytes.
+    Sha1,
+    /// 32 bytes.
+    Sha256,
+}
+
+impl ObjectFormat {
+    /// Number of hexadecimal digits in a full id.
+    pub const fn digits(self) -> usize {
+        match self {
+            ObjectFormat::Sha1 => 40,
+            ObjectFormat::Sha256 => 64,
+        }
+    }
+
+    /// Computes the id of an object. Returns `None` for a crafted SHA-1 collision.
+    pub fn id_of(self, kind: &str, content: &[u8]) -> Option<Vec<u8>> {
+        let head = format!("{kind} {}\0", content.len());
+        match self {
+            ObjectFormat::Sha1 => {
+                let mut hash = Sha1::new();
+                hash.update(head.as_bytes());
+                hash.update(content);
+                let result = hash.try_finalize();
+                (!result.has_collision()).then(|| result.hash().to_vec())
+            }
+            ObjectFormat::Sha256 => {
+                let mut hash = Sha256::new();
+                hash.update(head.as_bytes());
+                hash.update(content);
+                Some(hash.finalize().to_vec())
+            }
+        }
+    }
+}
+
+/// The full id of an object.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ObjectId(Vec<u8>);
+
+impl ObjectId {
+    /// Parses a full id in lower-case hexadecimal. The all-zero id, which means "no object", returns `None`.
+    pub fn parse(text: &str, format: ObjectFormat) -> Option<ObjectId> {
+        let lower = !text.bytes().any(|byte| byte.is_ascii_uppercase());
+        let bytes = hex::decode(text).ok()?;
+        let some = bytes.iter().any(|byte| *byte != 0);
+        (lower && text.len() == format.digits() && some).then_some(ObjectId(bytes))
+    }
+
+    /// The bytes.
+    pub fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&hex::encode(&self.0))
+    }
+}
+
+impl fmt::Debug for ObjectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ObjectId({self})")
+    }
+}
+
+/// The folder in which git runs, and the environment that it gets.
+#[derive(Clone, Debug)]
+pub struct Git {
+    folder: PathBuf,
+    environment: Vec<(OsString, OsString)>,
+    passed_variables: &'static [&'static str],
+    is_remote: bool,
+}
+
+/// How much of git's messages a limited call reads, in bytes.
+const MESSAGE_BYTES_MAX: u64 = 64 * 1024;
+
+/// Git settings for every call.
+const SETTINGS: [&str; 8] = [
+    "core.hooksPath=/dev/null",
+    "core.fsmonitor=false",
+    "core.attributesFile=/dev/null",
+    "core.excludesFile=/dev/null",
+    // Git's check of the folder's owner needs a configuration that most of these calls do not read. The caller has
+    // chosen the folder explicitly.
+    "safe.directory=*",
+    "protocol.version=2",
+    "gc.auto=0",
+    "maintenance.auto=false",
+];
+
+impl Git {
+    /// Runs git on the repository with the git directory `folder`.
+    pub fn of_directory(folder: &Path) -> Git {
+        Git {
+            environment: vec![("GIT_DIR".into(), folder.into())],
+            passed_variables: &["PATH"],
+            ..Git::in_folder(folder)
+        }
+    }
+
+    /// Runs git in a folder. Git finds the repository from there.
+    pub fn in_folder(folder: &Path) -> Git {
+        Git {
+            folder: folder.to_owned(),
+            environment: Vec::new(),
+            // The repository's configuration may name files in the home folder.
+            passed_variables: &["PATH", "HOME"],
+            is_remote: false,
+        }
+    }
+
+    /// Prepares calls to a remote repository. The caller's environment and git configuration say how to connect:
+    /// credentials, certificate authorities, proxies, ssh command and rewritten URLs.
+    pub fn for_remote(&self) -> Git {
+        Git {
+            is_remote: true,
+            ..self.clone()
+        }
+    }
+
+    /// Sets an additional environment variable.
+    pub fn with(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Git {
+        self.environment.push((name.into(), value.into()));
+        self
+    }
+
+    fn command<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Command {
+        let mut command = Command::new("git");
+        command.env_clear().current_dir(&self.folder);
+        let mut settings = SETTINGS.to_vec();
+        if self.is_remote {
+            command.envs(transport::variables(environment::all()));
+            settings.extend(transport::SETTINGS);
+        } else {
+            let passed_variables = self.passed_variables.iter();
+            command
+                .envs(
+                    passed_variables.filter_map(|name| Some((name, environment::variable(name)?))),
+                )
+                .env("GIT_CONFIG_NOSYSTEM", "1")
+                .env("GIT_CONFIG_GLOBAL", "/dev/null")
+                .env("GIT_ALLOW_PROTOCOL", "file");
+        }
+        command
+            .env("LC_ALL", "C")
+            .env("GIT_ATTR_NOSYSTEM", "1")
+            .env("GIT_NO_REPLACE_OBJECTS", "1")
+            .env("GIT_NO_LAZY_FETCH", "1")
+            .env("GIT_OPTIONAL_LOCKS", "0")
+            .env("GIT_TERMINAL_PROMPT", "0")
+            .env("GIT_LITERAL_PATHSPECS", "1");
+        command.envs(self.environment.iter().map(|(name, value)| (name, value)));
+        for setting in settings {
+            command.args(["-c", setting]);
+        }
+        command.args(arguments).stdin(Stdio::null());
+        command
+    }
+
+    /// Runs git. Any exit code is accepted.
+    ///
+    /// # Errors
+    /// [`GitError::Missing`] or [`GitError::Start`].
+    pub fn output<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Output, GitError> {
+        let output = blocking(|| self.command(arguments).output());
+        output.map_err(|error| self.not_started(error))
+    }
+
+    fn not_started(&self, error: io::Error) -> GitError {
+        match error.kind() {
+            io::ErrorKind::NotFound if self.folder.is_dir() => GitError::Missing,
+            _ => GitError::Start(error),
+        }
+    }
+
+    /// Runs git, which must succeed `within` this time. Returns at most `bytes_max` of its standard output, and whether
+    /// the output was cut there. Git is killed when the time is over.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub async fn run_limited<S: AsRef<OsStr>>(
+        &self,
+        arguments: &[S],
+        bytes_max: u64,
+        within: Duration,
+    ) -> Result<(Vec<u8>, bool), GitError> {
+        let mut command = tokio::process::Command::from(self.command(arguments));
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let started = command.kill_on_drop(true).spawn();
+        let mut child = started.map_err(|error| self.not_started(error))?;
+        let pipes = child.stdout.take().zip(child.stderr.take());
+        let (stdout, stderr) = pipes.ok_or(GitError::Unreadable("output"))?;
+        let run = async move {
+            let ((stdout, is_cut), (stderr, _)) = try_join(
+                read_at_most(stdout, bytes_max),
+                read_at_most(stderr, MESSAGE_BYTES_MAX),
+            )
+            .await?;
+            let status = child.wait().await?;
+            let output = Output {
+                status,
+                stdout,
+                stderr,
+            };
+            Ok::<_, io::Error>((output, is_cut))
+        };
+        match world::timeout(within, run).await {
+            // Git fails when it writes to a pipe that is closed at the limit.
+            Ok(Ok((output, is_cut))) if is_cut || output.status.success() => {
+                Ok((output.stdout, is_cut))
+            }
+            Ok(Ok((output, _))) => Err(self.failure(arguments, &output)),
+            Ok(Err(error)) => Err(GitError::Start(error)),
+            Err(_) => Err(GitError::TimeLimit {
+                command: subcommand(arguments),
+                seconds: within.as_secs(),
+            }),
+        }
+    }
+
+    /// Runs git, which must succeed. Returns its standard output.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub fn run<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Vec<u8>, GitError> {
+        Ok(self.success(arguments)?.stdout)
+    }
+
+    /// Runs git, which must succeed. Returns its standard output and standard error.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub fn success<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Output, GitError> {
+        let output = self.output(arguments)?;
+        match output.status.success() {
+            true => Ok(output),
+            false => Err(self.failure(arguments, &output)),
+        }
+    }
+
+    /// Like [`Git::run`], with these bytes as standard input.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub(crate) fn run_with_input(
+        &self,
+        arguments: &[&str],
+        input: &[u8],
+    ) -> Result<Vec<u8>, GitError> {
+        // A pipe would block while git waits for its output to be read.
+        let file = tempfile::tempfile().and_then(|mut file| {
+            file.write_all(input)?;
+            file.rewind().map(|()| file)
+        });
+        let file = file.map_err(GitError::Start)?;
+        let output = blocking(|| self.command(arguments).stdin(file).output());
+        let output = output.map_err(|error| self.not_started(error))?;
+        match output.status.success() {
+            true => Ok(output.stdout),
+            false => Err(self.failure(arguments, &output)),
+        }
+    }
+
+    /// Converts the output of a failed call into an error.
+    fn failure<S: AsRef<OsStr>>(&self, arguments: &[S], output: &Output) -> GitError {
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let reason = reason(&stderr);
+        if let Some(obstacle) = obstacle(&stderr).filter(|_| self.is_remote) {
+            return GitError::Unreached { obstacle, reason };
+        }
+        GitError::Failed {
+            command: subcommand(arguments),
+            stderr: reason,
+        }
+    }
+
+    /// Runs git, which must succeed. Returns its output as one line of text.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub fn line<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<String, GitError> {
+        let text = self.run(arguments)?;
+        let text = String::from_utf8(text).map_err(|_| GitError::Unreadable("output"))?;
+        Ok(text.trim_end_matches('\n').to_owned())
+    }
+
+    /// The hash function of this repository.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub fn format(&self) -> Result<ObjectFormat, GitError> {
+        match self.line(&["rev-parse", "--show-object-format"])?.as_str() {
+            "sha1" => Ok(ObjectFormat::Sha1),
+            "sha256" => Ok(ObjectFormat::Sha256),
+            _ => Err(GitError::Unreadable("rev-parse")),
+        }
+    }
+
+    /// Resolves a name to a commit.
+    ///
+    /// # Errors
+    /// [`GitError::NoCommit`] if no commit has this name.
+    pub fn resolve(&self, name: &str, format: ObjectFormat) -> Result<ObjectId, GitError> {
+        let spec = format!("{name}^{{commit}}");
+        let output = self.output(&[
+            "rev-parse",
+            "--verify",
+            "--quiet",
+            "--end-of-options",
+            &spec,
+        ])?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        ObjectId::parse(text.trim_end(), format)
+            .filter(|_| output.status.success())
+            .ok_or_else(|| GitError::NoCommit(name.chars().take(80).collect()))
+    }
+
+    /// Reads a commit and checks its content against its id.
+    ///
+    /// # Errors
+    /// [`GitError::NoCommit`], [`GitError::NotItself`].
+    pub fn commit(&self, id: &ObjectId, format: ObjectFormat) -> Result<Vec<u8>, GitError> {
+        let arguments = ["cat-file", "commit", &id.to_string()];
+        let output = self.output(&arguments)?;
+        if !output.status.success() {
+            // Report other errors, such as a damaged file, in git's own words.
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            return Err(match stderr.trim_end().ends_with(": bad file") {
+                true => GitError::NoCommit(id.to_string()),
+                false => self.failure(&arguments, &output),
+            });
+        }
+        let hashed = format.id_of("commit", &output.stdout);
+        if hashed.as_deref() == Some(id.bytes()) {
+            Ok(output.stdout)
+        } else {
+            Err(GitError::NotItself(id.to_string()))
+        }
+    }
+
+    /// Whether the commit contains submodules.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub fn has_gitlinks(&self, id: &ObjectId) -> Result<bool, GitError> {
+        let listed = self.run(&["ls-tree", "-r", "-z", "--full-tree", &id.to_string()])?;
+        Ok(listed
+            .split(|byte| *byte == 0)
+            .any(|entry| entry.starts_with(b"160000 ")))
+    }
+
+    /// Whether `older` is an ancestor of `newer`, or the same commit.
+    ///
+    /// # Errors
+    /// [`GitError`].
+    pub fn is_ancestor(&self, older: &ObjectId, newer: &ObjectId) -> Result<bool, GitError> {
+        let (older, newer) = (older.to_string(), newer.to_string());
+        let arguments = ["merge-base", "--is-ancestor", &older, &newer];
+        let output = self.output(&arguments)?;
+        match output.status.code() {
+            Some(0) => Ok(true),
+            Some(1) => Ok(false),
+            _ => Err(self.failure(&arguments, &output)),
+        }
+    }
+
+    /// Whether this repository is a shallow clone.
+    pub(crate) fn is_shallow(&self) -> bool {
+        let answer = self.line(&["rev-parse", "--is-shallow-repository"]);
+        answer.is_ok_and(|it| it == "true")
+    }
+
+    /// The command that fetches the missing history, if this repository is a shallow or partial clone.
+    pub(crate) fn completing_command(&self) -> Option<&'static str> {
+        if self.is_shallow() {
+            return Some("git fetch --unshallow");
+        }
+        let promisors = self.output(&["config", "--get-regexp", r"^remote\..*\.promisor$"]);
+        let is_partial = promisors.is_ok_and(|it| !it.stdout.is_empty());
+        is_partial.then_some("git fetch --refetch --no-filter")
+    }
+}
+
+/// The full name of a ref that a user typed: `main` and `heads/main` mean `refs/heads/main`. A name below `refs/` and an
+/// empty name stay as they are.
+pub(crate) fn full_ref(name: &str) -> String {
+    if name.is_empty() || name.starts_with("refs/") {
+        return name.to_owned();
+    }
+    format!("refs/heads/{}", name.strip_prefix("heads/").unwrap_or(name))
+}
+
+/// The subcommand in git's arguments. Settings (-c name=value) come before it.
+fn subcommand<S: AsRef<OsStr>>(arguments: &[S]) -> String {
+    let mut words = arguments.iter().map(|it| it.as_ref().to_string_lossy());
+    let command = words.find(|it| it != "-c" && !it.contains('='));
+    command.unwrap_or_default().into_owned()
+}
+
+/// Reads a pipe to its end, or to a limit. Returns whether the limit was reached. Then closes the pipe.
+async fn read_at_most(pipe: impl AsyncRead + Unpin, bytes_max: u64) -> io::Result<(Vec<u8>, bool)> {
+    let mut bytes = Vec::new();
+    let mut limited = pipe.take(bytes_max);
+    limited.read_to_end(&mut bytes).await?;
+    Ok((bytes, limited.limit() == 0))
+}
+
+impl From<GitError> for GateError {
+    fn from(error: GitError) -> GateError {
+        GateError::Failed(error.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn limits_the_output_and_the_time_of_a_call() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let git = Git::in_folder(folder.path());
+        let minute = Duration::from_secs(60);
+        let (whole, is_cut) = git
+            .run_limited(&["--version"], 1_000, minute)
+            .await
+            .expect("git must succeed");
+        assert!(whole.starts_with(b"git version") && !is_cut);
+        let endless = ["-c", "alias.yes=!yes", "yes"];
+        let cut = git.run_limited(&endless, 10, minute).await;
+        assert_eq!(cut.expect("cut"), (b"y\ny\ny\ny\ny\n".to_vec(), true));
+        let slow = ["-c", "alias.wait=!exec sleep 5", "wait"];
+        let late = git.run_limited(&slow, 10, Duration::from_millis(50)).await;
+        assert!(matches!(late, Err(GitError::TimeLimit { .. })), "{late:?}");
+    }
+
+    #[test]
+    fn objects_are_hashed_as_git_does() {
+        // The empty tree, known under both names.
+        let sha1 = ObjectFormat::Sha1.id_of("tree", b"").expect("no collision");
+        assert_eq!(
+            hex::encode(sha1),
+            "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
+        );
+        let sha256 = ObjectFormat::Sha256.id_of("tree", b"").expect("a hash");
+        assert_eq!(
+            hex::encode(sha256),
+            "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321"
+        );
+    }
+
+    #[test]
+    fn a_short_name_means_a_branch() {
+        for name in ["a/b", "heads/a/b", "refs/heads/a/b"] {
+            assert_eq!(full_ref(name), "refs/heads/a/b");
+        }
+        assert_eq!(full_ref("refs/tags/v1"), "refs/tags/v1");
+    }
+
+    #[test]
+    fn accepts_only_full_lower_case_ids() {
+        let full = "4b825dc642cb6eb9a060e54bf8d69288fbee4904";
+        assert!(ObjectId::parse(full, ObjectFormat::Sha1).is_some());
+        assert!(ObjectId::parse(full, ObjectFormat::Sha256).is_none());
+        for bad in [
+            &full[..39],
+            &full.to_uppercase(),
+            &"0".repeat(40),
+            "main",
+            "",
+        ] {
+            assert!(ObjectId::parse(bad, ObjectFormat::Sha1).is_none(), "{bad}");
+        }
+    }
+}

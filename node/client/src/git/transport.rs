@@ -1,0 +1,374 @@
+//! Connects git to remote repositories, with the caller's credentials, certificate authorities, proxies and ssh
+//! command.
+//!
+//! The caller cannot change the rules about objects (replace refs, hooks, other object folders). [`super::Git`] sets
+//! them for every call.
+
+use std::ffi::OsString;
+use std::fmt;
+use std::process::{Command, Stdio};
+
+use redlatch_link::exit::ExitCode;
+
+use super::reason::{NO_REMOTE_ANSWER, lines};
+use crate::environment;
+
+/// Variables that say how to connect, without their prefix `GIT_`. All others are removed, because they select
+/// repositories and objects, or change how git uses them.
+const PASSED: [&str; 12] = [
+    "ALLOW_PROTOCOL",
+    "ASKPASS",
+    "CONFIG_COUNT",
+    "CONFIG_GLOBAL",
+    "CONFIG_NOSYSTEM",
+    "CONFIG_PARAMETERS",
+    "CONFIG_SYSTEM",
+    "EXEC_PATH",
+    "PROXY_COMMAND",
+    "SSH",
+    "SSH_COMMAND",
+    "SSH_VARIANT",
+];
+/// Prefixes of more such variables.
+const PASSED_FAMILIES: [&str; 5] = [
+    "CONFIG_KEY_",
+    "CONFIG_VALUE_",
+    "HTTP_",
+    "PROXY_SSL_",
+    "SSL_",
+];
+
+/// Protocols that are never used. The first two are not protected against changes on the way, and the last runs a
+/// command.
+const UNSAFE_PROTOCOLS: [&str; 3] = ["http", "git", "ext"];
+
+/// Settings that override the caller's configuration.
+pub(super) const SETTINGS: [&str; 8] = [
+    "protocol.http.allow=never",
+    "protocol.git.allow=never",
+    "protocol.ext.allow=never",
+    // The gate's answer is parsed from git's output, which must not contain colour codes.
+    "color.ui=false",
+    "color.advice=false",
+    "color.push=false",
+    "color.remote=false",
+    "color.transport=false",
+];
+
+/// Selects the variables of the caller that a remote call gets.
+pub(super) fn variables(
+    all: impl Iterator<Item = (OsString, OsString)>,
+) -> impl Iterator<Item = (OsString, OsString)> {
+    all.filter(|(name, _)| passes(&name.to_string_lossy()))
+        .map(|(name, value)| match name == "GIT_ALLOW_PROTOCOL" {
+            true => (name, safe_protocols(&value.to_string_lossy()).into()),
+            false => (name, value),
+        })
+}
+
+/// Whether a variable is passed on. Credential helpers and ssh commands may need any variable that is not git's own.
+fn passes(name: &str) -> bool {
+    match name.strip_prefix("GIT_") {
+        Some(rest) => {
+            PASSED.contains(&rest) || PASSED_FAMILIES.iter().any(|it| rest.starts_with(it))
+        }
+        // A gate on this machine has its own configuration.
+        None => !name.starts_with("REDLATCH_"),
+    }
+}
+
+/// Removes the unsafe protocols from a list. The variable would otherwise override [`SETTINGS`].
+fn safe_protocols(listed: &str) -> String {
+    let safe = listed
+        .split(':')
+        .filter(|it| !UNSAFE_PROTOCOLS.contains(it));
+    safe.collect::<Vec<_>>().join(":")
+}
+
+/// Prefixes of git settings that say how to connect.
+const KEYS: [&str; 7] = [
+    "core.askpass",
+    "core.gitproxy",
+    "core.sshcommand",
+    "credential.",
+    "http.",
+    "ssh.variant",
+    "url.",
+];
+
+/// The connection settings of the repository in the current folder, as variables for another git call.
+///
+/// Git reads these settings only for calls in the same repository. They are read with the caller's own git, so that its
+/// check of the repository's owner applies.
+pub fn settings_around_caller() -> Vec<(String, String)> {
+    let listed = Command::new("git")
+        .args(["config", "--list", "-z", "--show-scope"])
+        .stdin(Stdio::null())
+        .output();
+    let listed = listed.map_or(Vec::new(), |output| output.stdout);
+    let caller_count = environment::text("GIT_CONFIG_COUNT").and_then(|count| count.parse().ok());
+    as_variables(&String::from_utf8_lossy(&listed), caller_count.unwrap_or(0))
+}
+
+/// Converts a list of scopes, keys and values to variables. Their numbers start after those that the caller has set.
+fn as_variables(listed: &str, caller_count: usize) -> Vec<(String, String)> {
+    let mut words = listed.split('\0');
+    let entries = std::iter::from_fn(|| Some((words.next()?, words.next()?)));
+    let settings = entries
+        .filter(|(scope, _)| ["local", "worktree"].contains(scope))
+        // A key without a value means true.
+        .map(|(_, setting)| setting.split_once('\n').unwrap_or((setting, "true")))
+        .filter(|(key, _)| KEYS.iter().any(|it| key.starts_with(it)));
+    let mut variables = Vec::new();
+    let mut count = caller_count;
+    for (key, value) in settings {
+        variables.push((format!("GIT_CONFIG_KEY_{count}"), key.to_owned()));
+        variables.push((format!("GIT_CONFIG_VALUE_{count}"), value.to_owned()));
+        count += 1;
+    }
+    variables.push(("GIT_CONFIG_COUNT".to_owned(), count.to_string()));
+    variables
+}
+
+/// What prevents git from reaching a remote repository.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// A setting or a program on this machine.
+    Settings,
+    /// The remote host does not accept the caller.
+    Credentials,
+    /// One side does not accept the certificate or key of the other.
+    Certificate,
+    /// The host answers, but has no repository at this path.
+    NoRepository,
+    /// The repository does not answer.
+    Silence,
+}
+
+/// Parts of git's messages, and what they mean. The first match counts.
+const OBSTACLE_SIGNS: [(&str, Obstacle); 26] = [
+    // A configuration file that cannot be read.
+    ("unable to access '/'", Obstacle::Settings),
+    ("cannot exec ", Obstacle::Settings),
+    ("cannot run ", Obstacle::Settings),
+    ("unable to fork", Obstacle::Settings),
+    (": not found", Obstacle::Settings),
+    ("command not found", Obstacle::Settings),
+    ("transport '' not allowed", Obstacle::Settings),
+    ("nable to find remote helper", Obstacle::Settings),
+    ("dubious ownership", Obstacle::Settings),
+    ("bad config ", Obstacle::Settings),
+    ("Authentication failed", Obstacle::Credentials),
+    ("authentication failures", Obstacle::Credentials),
+    ("could not read Username", Obstacle::Credentials),
+    ("could not read Password", Obstacle::Credentials),
+    ("Permission denied", Obstacle::Credentials),
+    ("returned error: 401", Obstacle::Credentials),
+    ("returned error: 403", Obstacle::Credentials),
+    // Hosts also answer this to users who may not see the repository.
+    ("' not found", Obstacle::Credentials),
+    ("Repository not found", Obstacle::Credentials),
+    ("have permission to", Obstacle::Credentials),
+    ("Host key verification failed", Obstacle::Certificate),
+    ("certificate", Obstacle::Certificate),
+    ("SSL CA cert", Obstacle::Certificate),
+    (
+        "does not appear to be a git repository",
+        Obstacle::NoRepository,
+    ),
+    (NO_REMOTE_ANSWER, Obstacle::Silence),
+    ("unable to access '", Obstacle::Silence),
+];
+
+/// What prevented the connection, or `None` if the failure has another cause.
+pub fn obstacle(messages: &str) -> Option<Obstacle> {
+    let has_sign = |sign: &str| lines(messages).any(|line| without_address(line).contains(sign));
+    let found = OBSTACLE_SIGNS.iter().find(|(sign, _)| has_sign(sign));
+    found.map(|(_, obstacle)| *obstacle)
+}
+
+/// Removes the address from a line, because it could contain any word. For a path, keeps the first character.
+fn without_address(line: &str) -> String {
+    let mut parts = line.splitn(3, '\'');
+    match (parts.next(), parts.next(), parts.next()) {
+        (Some(before), Some(address), Some(after)) => {
+            let rest = if address.starts_with('/') { "/" } else { "" };
+            format!("{before}'{rest}'{after}")
+        }
+        _ => line.to_owned(),
+    }
+}
+
+impl Obstacle {
+    /// The exit code. Missing rights count as a refusal, because nothing has happened.
+    pub(super) fn code(self) -> ExitCode {
+        match self {
+            Obstacle::Settings => ExitCode::Error,
+            Obstacle::Credentials | Obstacle::Certificate => ExitCode::Refused,
+            Obstacle::NoRepository => ExitCode::Usage,
+            Obstacle::Silence => ExitCode::Unavailable,
+        }
+    }
+
+    /// What the caller can do.
+    pub(super) fn hint(self) -> &'static str {
+        match self {
+            Obstacle::Settings => {
+                "check the URL (http:, git: and ext: are not allowed) and the programs in your git configuration"
+            }
+            Obstacle::Credentials => {
+                "set up git's login as for git push: an ssh key, a credential helper or GIT_ASKPASS (there is no \
+                     prompt in the terminal); then check --repo"
+            }
+            Obstacle::Certificate => {
+                "set the certificate authority in http.sslCAInfo or GIT_SSL_CAINFO; for ssh, add the host's key to \
+                     known_hosts"
+            }
+            Obstacle::NoRepository => "check --repo, and that this user may access the repository",
+            Obstacle::Silence => "check --repo and that its host runs, then try again",
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Obstacle::Settings => "git on this machine cannot connect to the repository",
+            Obstacle::Credentials => "the repository's host does not accept this user",
+            Obstacle::Certificate => {
+                "git and the repository's host do not accept each other's certificate or key"
+            }
+            Obstacle::NoRepository => "there is no repository at this address",
+            Obstacle::Silence => "unavailable: the repository does not answer",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passes_connection_variables_but_none_that_select_objects() {
+        let passed = [
+            "PATH",
+            "HOME",
+            "XDG_CONFIG_HOME",
+            "SSH_AUTH_SOCK",
+            "SSH_ASKPASS",
+            "https_proxy",
+            "CI_TOKEN",
+            "GIT_SSH_COMMAND",
+            "GIT_SSL_CAINFO",
+            "GIT_SSL_NO_VERIFY",
+            "GIT_ASKPASS",
+            "GIT_CONFIG_KEY_0",
+        ];
+        let kept_back = [
+            "GIT_DIR",
+            "GIT_WORK_TREE",
+            "GIT_INDEX_FILE",
+            "GIT_OBJECT_DIRECTORY",
+            "GIT_ALTERNATE_OBJECT_DIRECTORIES",
+            "GIT_GRAFT_FILE",
+            "GIT_SHALLOW_FILE",
+            "GIT_REPLACE_REF_BASE",
+            "GIT_NAMESPACE",
+            "GIT_CONFIG",
+            "REDLATCH_CONFIG",
+        ];
+        assert_eq!(passed.iter().find(|it| !passes(it)), None);
+        assert_eq!(kept_back.iter().find(|it| passes(it)), None);
+        let variable = [("GIT_ALLOW_PROTOCOL".into(), "ext:ssh:http:https".into())];
+        let allowed: Vec<_> = variables(variable.into_iter()).collect();
+        assert_eq!(allowed, [("GIT_ALLOW_PROTOCOL".into(), "ssh:https".into())]);
+    }
+
+    #[test]
+    fn passes_on_only_connection_settings_of_the_repository() {
+        let listed = "global\0http.proxy\nglobal is read anyway\0local\0core.hookspath\n/evil\0\
+            local\0http.https://host/.extraheader\nAUTHORIZATION: basic x\0local\0http.sslverify\0";
+        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+        assert_eq!(
+            as_variables(listed, 1),
+            [
+                pair("GIT_CONFIG_KEY_1", "http.https://host/.extraheader"),
+                pair("GIT_CONFIG_VALUE_1", "AUTHORIZATION: basic x"),
+                pair("GIT_CONFIG_KEY_2", "http.sslverify"),
+                pair("GIT_CONFIG_VALUE_2", "true"),
+                pair("GIT_CONFIG_COUNT", "3"),
+            ]
+        );
+    }
+
+    /// As printed by git 2.47 and OpenSSH.
+    #[test]
+    fn only_a_missing_answer_counts_as_temporary() {
+        let cases = [
+            (
+                "git@host: Permission denied (publickey).\r\n\
+                 fatal: Could not read from remote repository.\n",
+                Some(Obstacle::Credentials),
+            ),
+            (
+                "fatal: could not read Username for 'https://host': terminal prompts disabled\n",
+                Some(Obstacle::Credentials),
+            ),
+            (
+                "fatal: Authentication failed for 'https://host/certificate/'\n",
+                Some(Obstacle::Credentials),
+            ),
+            (
+                "fatal: unable to access 'https://host/x/': The requested URL returned error: 403\n",
+                Some(Obstacle::Credentials),
+            ),
+            (
+                "fatal: repository 'https://host/x/' not found\n",
+                Some(Obstacle::Credentials),
+            ),
+            (
+                "fatal: unable to access 'https://host/x/': server certificate verification failed. \
+                 CAfile: none CRLfile: none\n",
+                Some(Obstacle::Certificate),
+            ),
+            (
+                "fatal: unable to access 'https://host/x/': SSL: certificate subject name (a) does not \
+                 match target host name 'host'\n",
+                Some(Obstacle::Certificate),
+            ),
+            (
+                "Host key verification failed.\r\nfatal: Could not read from remote repository.\n",
+                Some(Obstacle::Certificate),
+            ),
+            (
+                "fatal: cannot exec '/opt/ssh': Permission denied\nfatal: unable to fork\n",
+                Some(Obstacle::Settings),
+            ),
+            (
+                "fatal: unable to access '/srv/agent/.gitconfig': Permission denied\n",
+                Some(Obstacle::Settings),
+            ),
+            (
+                "fatal: transport 'http' not allowed\n",
+                Some(Obstacle::Settings),
+            ),
+            (
+                "fatal: unable to access 'https://certificate.example/': Couldn't connect to server\n",
+                Some(Obstacle::Silence),
+            ),
+            (
+                "fatal: unable to access 'https://host/x/': The requested URL returned error: 503\n",
+                Some(Obstacle::Silence),
+            ),
+            (
+                "fatal: '/srv/certificate' does not appear to be a git repository\n\
+                 fatal: Could not read from remote repository.\n",
+                Some(Obstacle::NoRepository),
+            ),
+            ("fatal: bad tree object 1\n", None),
+        ];
+        for (messages, expected) in cases {
+            assert_eq!(obstacle(messages), expected, "{messages}");
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Raises the feature level, so that new kinds of proposals are allowed.
+//!
+//! Each node signs the level that its build supports. The journal raises the level only with the signatures of all
+//! nodes.
+
+use redlatch_link::exit::ExitCode;
+use redlatch_types::Envelope;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::Accepted;
+use redlatch_types::records::FeatureSupportV1;
+
+use crate::answer::Level;
+use crate::client::Client;
+use crate::failure::{Failure, refused, unexpected_answer};
+
+impl Client {
+    /// Raises the feature level to the one that the builds of all nodes support.
+    ///
+    /// # Errors
+    /// [`Failure`] if a node does not answer, or if the nodes run different builds.
+    pub async fn raise_level(&self) -> Result<Level, Failure> {
+        let client = &self.for_call().await?;
+        let in_force = client.in_force().await?;
+        let mut supports = Vec::new();
+        let mut levels = Vec::new();
+        for node in &in_force.roster.nodes {
+            let name = node.name.as_str();
+            let envelope: Envelope = client
+                .ask(async |left| client.nodes.feature(name, left).await)
+                .await?;
+            let support = envelope.open::<FeatureSupportV1>().map_err(|error| {
+                Failure::new(
+                    ExitCode::Error,
+                    format!("{name} did not sign its feature level: {error}"),
+                )
+            })?;
+            levels.push(support.record().feature_level);
+            supports.push(envelope);
+        }
+        let lowest = levels.iter().copied().min().unwrap_or_default();
+        if levels.iter().any(|level| *level != lowest) {
+            let text = format!("the nodes run builds with different feature levels: {levels:?}");
+            return Err(Failure::new(ExitCode::Refused, text)
+                .hint("first install the same build on every node"));
+        }
+        let command = RawCommand::RaiseFeatureLevel(supports);
+        let submitted = client.submit(&command).await?;
+        let level = match submitted.accepted().map_err(refused)? {
+            Accepted::FeatureLevelRaised(level) => level,
+            other => return Err(unexpected_answer(&other)),
+        };
+        Ok(Level {
+            feature_level: level.into(),
+        })
+    }
+}

@@ -1,0 +1,239 @@
+//! The current rules and parties, as a node reports them. Proposals are built from them.
+//!
+//! They are not proven. That is safe, because the journal judges every proposal itself.
+
+use redlatch_journal::registry::{Classification, FEATURE_LEVEL, classify};
+use redlatch_link::exit::ExitCode;
+use redlatch_proto::v1;
+use redlatch_types::event::Ground;
+use redlatch_types::records::{
+    ActionPayload, ActorKind, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
+    ConstitutionV1, GenesisV1, HumanKeyV1, Ingress, RosterV1, SafetyKernelV1, SafetyState,
+};
+use redlatch_types::{Canonical, Digest, KeyEpoch, Name, NotCanonical, SubjectId};
+
+use crate::failure::Failure;
+
+/// The current rules and parties.
+#[derive(Clone, Debug)]
+pub struct InForce {
+    /// What only the root can change.
+    pub kernel: SafetyKernelV1,
+    /// What persons can amend.
+    pub constitution: ConstitutionV1,
+    /// Nodes, verifiers, sentinel and actuator.
+    pub roster: RosterV1,
+    /// The mode, and the epochs in force.
+    pub epoch: AutonomyEpochV1,
+    /// Enrolled subjects, also revoked ones.
+    pub subjects: Vec<ClientIdentityV1>,
+    /// Grants, each with the number of actions committed under it.
+    pub grants: Vec<(AutonomyGrantV1, u64)>,
+    /// Keys of persons, also revoked ones.
+    pub human_keys: Vec<HumanKeyV1>,
+    /// Why something is frozen.
+    pub grounds: Vec<Ground>,
+    /// Which replicated rules apply.
+    pub feature_level: u64,
+    /// Number of root acts so far.
+    pub root_acts: u64,
+    /// End of the current sentinel's chain of REDs.
+    pub outbox_root: Option<Digest>,
+}
+
+impl InForce {
+    /// Parses a node's answer.
+    ///
+    /// # Errors
+    /// [`Failure`] if this version cannot read the answer.
+    pub fn read(answer: &v1::GovernanceResponse) -> Result<InForce, Failure> {
+        let outbox_root = answer.outbox_root.as_deref().map(<[u8; 32]>::try_from);
+        let outbox_root = outbox_root.transpose().map_err(unreadable)?.map(Digest);
+        let read = || -> Result<InForce, NotCanonical> {
+            let grants = answer.grants.iter().map(|it| {
+                let grant = AutonomyGrantV1::from_canonical(&it.grant)?;
+                Ok((grant, it.committed))
+            });
+            Ok(InForce {
+                kernel: SafetyKernelV1::from_canonical(&answer.kernel)?,
+                constitution: ConstitutionV1::from_canonical(&answer.constitution)?,
+                roster: RosterV1::from_canonical(&answer.roster)?,
+                epoch: AutonomyEpochV1::from_canonical(&answer.epoch)?,
+                subjects: decode_all(&answer.subjects)?,
+                grants: grants.collect::<Result<_, NotCanonical>>()?,
+                human_keys: decode_all(&answer.human_keys)?,
+                grounds: decode_all(&answer.grounds)?,
+                feature_level: answer.feature_level,
+                root_acts: answer.root_acts,
+                outbox_root,
+            })
+        };
+        read().map_err(unreadable)
+    }
+
+    /// The rules that a genesis puts into force. `None` if it activates no mode.
+    pub fn of_genesis(genesis: GenesisV1) -> Option<InForce> {
+        let last = genesis.activations.last()?;
+        let epoch = AutonomyEpochV1 {
+            autonomy_epoch: last.activated_autonomy_epoch,
+            active_mode: last.activated_mode,
+            activation_receipt_id: last.id(),
+            grants_digest: last.grants_digest,
+            issuance_frozen: false,
+            constitution_epoch: genesis.constitution.constitution_epoch,
+            quorum_key_epoch: KeyEpoch(0),
+            constitution_digest: genesis.constitution.digest(),
+            effective_at: genesis.created_at,
+            safety_state: SafetyState::Normal,
+        };
+        Some(InForce {
+            kernel: genesis.kernel,
+            constitution: genesis.constitution,
+            roster: genesis.roster,
+            epoch,
+            subjects: genesis.subjects,
+            grants: genesis.grants.into_iter().map(|it| (it, 0)).collect(),
+            human_keys: genesis.human_keys,
+            grounds: Vec::new(),
+            feature_level: genesis.feature_level,
+            root_acts: 0,
+            outbox_root: None,
+        })
+    }
+
+    /// Whether answers that this key signs count now.
+    pub(crate) fn is_usable(&self, key: &HumanKeyV1) -> bool {
+        let classes = &self.kernel.human_attestation_classes;
+        key.revoked_at_optional.is_none()
+            && self.constitution.relying_party_of(key).is_some()
+            && classes.contains(&key.attestation_class)
+    }
+
+    /// The subject's grant that a proposal of this action should name at state time `now`. `None` if no grant reaches
+    /// the action. Persons then decide, where the mode lets them.
+    pub fn grant(
+        &self,
+        subject: &SubjectId,
+        payload: &ActionPayload,
+        now: u64,
+    ) -> Option<&AutonomyGrantV1> {
+        let (mode, clauses) = (self.epoch.active_mode, &self.constitution.policy_clauses);
+        let action = classify(Ingress::Cli, payload, mode, FEATURE_LEVEL, clauses).ok()?;
+        let grants = self.grants.iter();
+        let mut reaching = grants.filter(|(grant, _)| {
+            grant.subject_id == *subject && self.reaches(grant, payload, &action)
+        });
+        let is_usable = |(grant, committed): &&(AutonomyGrantV1, u64)| {
+            now < grant.expires_at && *committed < grant.budget
+        };
+        let usable = reaching.clone().find(is_usable);
+        // A used or expired grant must not keep persons from deciding. If they do not decide the action, name the grant
+        // anyway: the journal's refusal then says what is wrong with it.
+        let by_persons =
+            action.clone().without_grant(payload.class()).variant == AuthorityVariant::Human;
+        let named = usable.or_else(|| reaching.next().filter(|_| !by_persons));
+        named.map(|(grant, _)| grant)
+    }
+
+    /// Whether a grant covers the action's mode, class, tier, risk and resource. The journal checks the same.
+    fn reaches(
+        &self,
+        grant: &AutonomyGrantV1,
+        payload: &ActionPayload,
+        action: &Classification,
+    ) -> bool {
+        let resource = payload.resource();
+        let mut scopes = grant.resource_environment_scope.iter();
+        grant.mode == self.epoch.active_mode
+            && grant.constitution_epoch <= self.constitution.constitution_epoch
+            && grant.autonomy_epoch <= self.epoch.autonomy_epoch
+            && grant.max_tier >= action.tier
+            && grant.action_classes.contains(&payload.class())
+            && grant.risk_domains.contains(&action.risk)
+            && scopes.any(|scope| resource.covered_by(scope))
+    }
+
+    /// The only active gate of a realm.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is none, or more than one.
+    pub(crate) fn only_gate(&self, realm: &Name) -> Result<SubjectId, Failure> {
+        let mut gates = self.subjects.iter().filter(|subject| {
+            subject.actor_kind == ActorKind::Gate
+                && subject.revoked_at_optional.is_none()
+                && subject.scopes.contains(realm)
+        });
+        let usage = |text: String| Failure::new(ExitCode::Usage, text);
+        match (gates.next(), gates.next()) {
+            (Some(gate), None) => Ok(gate.subject_id.clone()),
+            (None, _) => Err(usage(format!("no gate is enrolled for {realm}"))),
+            (Some(_), Some(_)) => {
+                Err(usage(format!("{realm} has several gates")).hint("name one with --executor"))
+            }
+        }
+    }
+}
+
+fn unreadable(fault: impl std::fmt::Display) -> Failure {
+    let text = format!("cannot read a node's answer: {fault}");
+    Failure::new(ExitCode::Error, text).hint("install the same version of redlatch as on the nodes")
+}
+
+fn decode_all<T: Canonical>(records: &[Vec<u8>]) -> Result<Vec<T>, NotCanonical> {
+    records.iter().map(|it| T::from_canonical(it)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Bytes;
+    use redlatch_types::records::{GitRef, LandPayload, Mode, Text, Tier};
+
+    use super::*;
+
+    fn landing(reference: &str) -> ActionPayload {
+        ActionPayload::Land(LandPayload {
+            resource: GitRef {
+                repository: Name::new("demo").expect("a name"),
+                reference: Text::new(reference).expect("a text"),
+            },
+            old: Bytes::default(),
+            new: Bytes(vec![1; 20]),
+        })
+    }
+
+    #[test]
+    fn names_a_grant_only_if_it_reaches_the_action() {
+        let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).expect("a mode");
+        let agent = rules.grants[0].0.subject_id.clone();
+        let main = landing("refs/heads/main");
+        let names_one =
+            |rules: &InForce, payload: &ActionPayload| rules.grant(&agent, payload, 0).is_some();
+        assert!(names_one(&rules, &main));
+        assert!(!names_one(&rules, &landing("refs/tags/v1")));
+        rules.epoch.active_mode = Mode::HumanGated;
+        assert!(!names_one(&rules, &main), "a grant for another mode");
+        rules.grants[0].0.mode = Mode::HumanGated;
+        assert!(names_one(&rules, &main));
+        rules.grants[0].0.max_tier = Tier::A1;
+        assert!(
+            !names_one(&rules, &main),
+            "a first grant is too low for a landing"
+        );
+    }
+
+    #[test]
+    fn an_ended_grant_does_not_keep_persons_from_deciding() {
+        let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).expect("a mode");
+        let agent = rules.grants[0].0.subject_id.clone();
+        let main = landing("refs/heads/main");
+        let end = rules.grants[0].0.expires_at;
+        // The verifiers decide here. The journal then says that the grant has expired.
+        assert!(rules.grant(&agent, &main, end).is_some());
+        rules.epoch.active_mode = Mode::HumanGated;
+        rules.grants[0].0.mode = Mode::HumanGated;
+        assert!(rules.grant(&agent, &main, end - 1).is_some());
+        assert!(rules.grant(&agent, &main, end).is_none());
+        rules.grants[0].1 = rules.grants[0].0.budget;
+        assert!(rules.grant(&agent, &main, 0).is_none(), "used up");
+    }
+}

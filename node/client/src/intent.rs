@@ -1,0 +1,268 @@
+//! Freezes an action, withdraws an intent, lists the live ones, and shows what happened to one.
+//!
+//! An intent is a proposed action. The journal freezes it: from then on, its content can no longer change.
+
+pub mod cause;
+mod list;
+mod outcome;
+pub(crate) mod report;
+mod votes;
+pub(crate) mod watch;
+
+use std::path::Path;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::Submitted;
+use redlatch_types::event::Accepted;
+use redlatch_types::records::{
+    ActionClass, ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, Ingress, LandPayload,
+    ProposalV1, RollbackPlan, Text, WithdrawalV1,
+};
+use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
+
+use crate::answer::{self, Decimal};
+use crate::client::request::{Content, Request};
+use crate::client::{Client, Signer, Stamp};
+use crate::failure::{Failure, refused, unexpected_answer};
+use crate::git::{self, Git};
+use crate::in_force::InForce;
+
+/// How long a command is valid, in state time.
+const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
+/// How long after COMMIT the effect may be claimed.
+const EFFECT_DEADLINE_MS: u64 = 60 * 60 * 1_000;
+/// The expected boundary and contract version of every proposal. This release has only one version of each.
+const FIRST_VERSION: u64 = 1;
+
+/// An intent to land a commit on a branch.
+#[derive(Clone, Debug)]
+pub struct Freeze {
+    /// Name of the repository, as used in grants.
+    pub repo: Name,
+    /// The branch: main, or refs/heads/main.
+    pub reference: String,
+    /// The branch's current head, named like `new`. Leave it empty if the branch must not exist.
+    pub old: String,
+    /// The commit to land: a full id, or a name such as HEAD in the repository of the current folder.
+    pub new: String,
+    /// Subject name of the gate that moves the branch. Not needed if the repository has only one gate.
+    pub executor: Option<SubjectId>,
+    /// How long the intent is valid, in seconds of state time.
+    pub ttl: u64,
+    /// Event id of an earlier attempt: get its outcome instead of freezing again.
+    pub event_id: Option<EventId>,
+}
+
+/// The reason of a withdrawal that gives no other one.
+pub const NOT_WANTED: &str = "not wanted any more";
+
+impl Freeze {
+    /// What the request asks for.
+    pub fn content(&self) -> Content {
+        Content::of("intent freeze")
+            .text("repo", &self.repo)
+            .text("reference", &self.reference)
+            .unless("old", &self.old, "")
+            .text("new", &self.new)
+            .texts("executor", &self.executor)
+    }
+}
+
+impl Client {
+    /// Freezes an intent to land a commit. The caller pushes the commit itself.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses it, or if no node answers.
+    pub async fn freeze(&self, request: &Freeze) -> Result<answer::Submitted, Failure> {
+        let client = &self.for_call().await?;
+        let answer = freeze(client, request).await;
+        answer.map_err(|it| client.with_event_id(it))
+    }
+
+    /// Withdraws an intent that is not committed yet. With the event id of an earlier attempt, returns its outcome.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses it, or if no node answers.
+    pub async fn withdraw(
+        &self,
+        intent: IntentDigest,
+        reason: &str,
+        event_id: Option<EventId>,
+    ) -> Result<answer::Submitted, Failure> {
+        let client = &self.for_call().await?;
+        let answer = withdraw(client, intent, reason, event_id).await;
+        answer.map_err(|it| client.with_event_id(it))
+    }
+}
+
+async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::Submitted, Failure> {
+    let (signer, in_force) = client.signer().await?;
+    let payload = ActionPayload::Land(land(arguments)?);
+    let digest = arguments.content().digest()?;
+    let (request, first) = client.request(&signer, arguments.event_id, digest).await?;
+    let submitted = match first {
+        Some(first) => first,
+        None => {
+            let executor = arguments.executor.clone();
+            let now = client.signed_status().await?.record().state_time;
+            let proposal = proposal(&signer, &in_force, payload, executor, now)?;
+            submit(client, &signer, proposal, &request, arguments.ttl).await?
+        }
+    };
+    result(submitted, request.event)
+}
+
+/// Freezes a proposal, based on the current version of its resource. It is valid for `ttl_s` seconds of state time.
+///
+/// # Errors
+/// [`Failure`] if no node answers. A refusal by the journal is not an error here.
+pub async fn submit(
+    client: &Client,
+    signer: &Signer,
+    mut proposal: ProposalV1,
+    request: &Request,
+    ttl_s: u64,
+) -> Result<Submitted, Failure> {
+    let resource = proposal.payload.resource().id();
+    let resource_state = client.ask(async |left| client.nodes.resource(resource, left).await);
+    let resource_state = resource_state.await?;
+    proposal.expected_store_version = resource_state.store_version;
+    let freeze = |stamp: &Stamp| {
+        let lifetime_ms = ttl_s.saturating_mul(1_000);
+        proposal.expires_at = stamp.state_time.saturating_add(lifetime_ms);
+        signer.freeze(stamp, request, &proposal)
+    };
+    let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, freeze);
+    submitted.await
+}
+
+async fn withdraw(
+    client: &Client,
+    intent: IntentDigest,
+    reason: &str,
+    event_id: Option<EventId>,
+) -> Result<answer::Submitted, Failure> {
+    let (signer, _) = client.signer().await?;
+    let content = Content::of("intent withdraw").text("intent", intent);
+    let digest = content.unless("reason", reason, NOT_WANTED).digest()?;
+    let (request, first) = client.request(&signer, event_id, digest).await?;
+    let withdrawal = WithdrawalV1 {
+        intent_digest: intent,
+        reason: Text::lossy(reason),
+    };
+    let submitted = match first {
+        Some(first) => first,
+        None => {
+            let withdraw = |stamp: &Stamp| signer.withdraw(stamp, &request, &withdrawal);
+            let submitted = client.submit_stamped(&signer, &request, COMMAND_TTL_MS, withdraw);
+            submitted.await?
+        }
+    };
+    result(submitted, request.event)
+}
+
+/// The result of a command, or its refusal.
+fn result(submitted: Submitted, event: EventId) -> Result<answer::Submitted, Failure> {
+    let (entry, leaves) = (submitted.entry, submitted.leaves.clone());
+    let accepted = submitted.accepted().map_err(refused)?;
+    let (result, intent) = match accepted {
+        Accepted::Frozen(digest) => ("frozen", digest),
+        Accepted::Withdrawn(digest) => ("withdrawn", digest),
+        other => return Err(unexpected_answer(&other)),
+    };
+    // A repeated command has no leaf of its own.
+    let position = (!leaves.is_empty()).then_some(leaves.start);
+    Ok(answer::Submitted {
+        result: result.to_owned(),
+        intent,
+        event_id: event,
+        position: position.map(Decimal),
+        term: entry.map(|(term, _)| term.into()),
+        index: entry.map(|(_, index)| index.into()),
+    })
+}
+
+fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
+    let usage = |text: String| Failure::new(ExitCode::Usage, text);
+    let object = |name: &str, text: &str| {
+        let bytes = hex::decode(text)
+            .ok()
+            .filter(|it| matches!(it.len(), 0 | 20 | 32));
+        let resolve = || {
+            let git = Git::in_folder(Path::new("."));
+            Some(git.resolve(text, git.format().ok()?).ok()?.bytes().to_vec())
+        };
+        bytes.or_else(resolve).map(Bytes).ok_or_else(|| {
+            usage(format!(
+                "--{name}: {text} is not a full object id, and no commit in the current folder"
+            ))
+            .hint(
+                "run this command in the repository, or give the full id that git rev-parse prints",
+            )
+        })
+    };
+    let reference = Text::new(&git::full_ref(&arguments.reference))
+        .map_err(|error| usage(format!("--ref: {error}")))?;
+    Ok(LandPayload {
+        resource: GitRef {
+            repository: arguments.repo.clone(),
+            reference,
+        },
+        old: object("old", &arguments.old)?,
+        new: object("new", &arguments.new)?,
+    })
+}
+
+/// Builds the proposal of a subject for an action at state time `now`. It names a grant only if the grant reaches the
+/// action. Without a grant, only persons can decide. The caller sets times and versions.
+///
+/// # Errors
+/// [`Failure`] if an external effect needs an executor and there is not exactly one.
+pub fn proposal(
+    signer: &Signer,
+    in_force: &InForce,
+    payload: ActionPayload,
+    executor: Option<SubjectId>,
+    now: u64,
+) -> Result<ProposalV1, Failure> {
+    let class = payload.class();
+    let grant = in_force.grant(&signer.subject.subject_id, &payload, now);
+    let realm = Name::new(payload.resource().realm())
+        .map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;
+    let executor = match (class.is_external(), executor) {
+        (true, None) => Some(in_force.only_gate(&realm)?),
+        (_, named) => named,
+    };
+    let rollback = match class {
+        ActionClass::Land => RollbackPlan::MoveRefBack,
+        _ => RollbackPlan::FreezeRef,
+    };
+    Ok(ProposalV1 {
+        audience: realm,
+        applicable_grant_id: grant.map(AutonomyGrantV1::id),
+        executor_subject_id_optional: executor,
+        delegation_grant_digest_optional: None,
+        promotion_target_subject_id_optional: promoted(&payload),
+        payload,
+        expected_store_version: 0,
+        expected_boundary_version: FIRST_VERSION,
+        expected_contract_version: FIRST_VERSION,
+        evidence: Vec::new(),
+        rollback,
+        expires_at: 0,
+        effect_deadline_ms: EFFECT_DEADLINE_MS,
+        mission_id_optional: None,
+        ingress: Ingress::Cli,
+    })
+}
+
+/// The subject that a promotion would promote.
+fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
+    match payload {
+        ActionPayload::GrantChange(change) => match &**change {
+            GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
+            GrantPayload::Demote(..) | GrantPayload::Revoke(_) => None,
+        },
+        _ => None,
+    }
+}

@@ -1,0 +1,104 @@
+//! The intents that are not over, and which of them wait for persons.
+//!
+//! One node reports them, and nothing proves them. `redlatch approve` proves an intent before a person decides.
+
+use redlatch_proto::v1;
+use redlatch_types::records::{AuthorityVariant, OrganismKind};
+use redlatch_types::time::rfc3339;
+
+use crate::answer::{LiveIntent, LiveIntents};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::follow_up::{Answered, FollowUp};
+
+impl Client {
+    /// The intents that are not over, the latest first.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn intents(&self) -> Result<Answered<LiveIntents>, Failure> {
+        let client = &self.for_call().await?;
+        let listed = client.ask(async |left| client.nodes.intents(left).await);
+        let intents: Vec<_> = listed.await?.intents.into_iter().map(live_intent).collect();
+        let next = next_step(&intents, client.genesis.kind);
+        Ok(Answered {
+            answer: LiveIntents { intents },
+            next,
+        })
+    }
+}
+
+fn live_intent(it: v1::LiveIntent) -> LiveIntent {
+    LiveIntent {
+        intent: hex::encode(&it.intent_digest),
+        stage: it.stage,
+        decided_by: it.variant,
+        action: it.action,
+        change: it.change,
+        resource: it.resource,
+        proposer: it.proposer,
+        risk: it.risk,
+        approvers: it.approvers,
+        required: it.required,
+        decliners: it.decliners,
+        expires_at: rfc3339(it.expires_at_ms),
+    }
+}
+
+impl LiveIntent {
+    /// Whether persons must still decide the intent.
+    pub fn waits_for_persons(&self) -> bool {
+        self.stage == "frozen" && self.decided_by == AuthorityVariant::Human.word()
+    }
+}
+
+fn next_step(intents: &[LiveIntent], kind: OrganismKind) -> Option<FollowUp> {
+    let mut waiting = intents.iter().filter(|it| it.waits_for_persons());
+    Some(FollowUp::Approve {
+        intent: waiting.next()?.intent.parse().ok()?,
+        others: waiting.count(),
+        kind,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn intent(digit: u8, stage: &str, variant: &str) -> LiveIntent {
+        live_intent(v1::LiveIntent {
+            intent_digest: vec![digit; 32],
+            stage: stage.to_owned(),
+            variant: variant.to_owned(),
+            action: "land".to_owned(),
+            change: "from 0b to 1c".to_owned(),
+            resource: "demo refs/heads/m\u{430}in".to_owned(),
+            proposer: "agent".to_owned(),
+            approvers: vec!["approver".to_owned()],
+            required: 2,
+            ..v1::LiveIntent::default()
+        })
+    }
+
+    #[test]
+    fn names_the_next_command_only_for_intents_that_wait_for_persons() {
+        let decided = intent(1, "committed", "HUMAN");
+        let of_quorum = intent(2, "frozen", "AGENT_QUORUM");
+        let void = intent(5, "void", "HUMAN");
+
+        let development = OrganismKind::Development;
+        assert_eq!(next_step(&[decided, of_quorum, void], development), None);
+        let waiting = [intent(3, "frozen", "HUMAN"), intent(4, "frozen", "HUMAN")];
+        let text = |waiting, kind| next_step(waiting, kind).expect("a step").to_string();
+        let next = format!("redlatch approve {}", "03".repeat(32));
+        assert_eq!(text(&waiting[..1], development), next);
+        assert_eq!(
+            text(&waiting, development),
+            format!("{next}\n1 more wait for persons")
+        );
+        assert_eq!(
+            text(&waiting[..1], OrganismKind::Production),
+            "redlatch console"
+        );
+    }
+}

@@ -1,0 +1,316 @@
+//! What happened to an intent: a stable word, a sentence for people, and the next step for the reader.
+
+use redlatch_journal::summary;
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    AbortReason, AuthorityVariant, CommitMarkerV1, OutcomeKind, PositiveAuthorityTransactionV1,
+    SovereignActionIntentV1, WithdrawalV1,
+};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
+
+use super::cause::{Cause, hint_in};
+use super::report::IntentFacts;
+use crate::authenticator;
+use crate::intent::watch::{AFTER_DECLINE, declined_by, refusal_of};
+
+/// The outcome of an intent so far, derived from the last leaf about it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum IntentOutcome {
+    /// Frozen, and no node reports a refusal.
+    Undecided,
+    /// The nodes say that the intent will not commit.
+    Refused(Refusal),
+    /// The proposer withdrew the intent, with this reason.
+    Withdrawn(String),
+    /// Persons declined the intent. Says who was last, and why.
+    Declined(String),
+    /// The intent, or the decision on it, has expired.
+    Expired,
+    /// Decided, but not prepared yet.
+    Authorized,
+    /// The transaction is prepared.
+    Prepared,
+    /// The transaction was aborted before COMMIT.
+    Aborted(AbortReason),
+    /// Committed. The executor can claim the effect until this state time.
+    Committed(u64),
+    /// Committed, but the executor did not claim the effect in time.
+    Lapsed,
+    /// The executor has claimed the effect and is carrying it out.
+    Claimed,
+    /// A stop came before the effect, so it was not carried out.
+    Withheld,
+    /// The executor has reported this outcome, and this head of the resource.
+    Ended(OutcomeKind, Bytes),
+    /// A stop has ordered a rollback. The executor has reported this outcome of it, if any.
+    Undoing(Option<OutcomeKind>),
+    /// A change to the organism is in force.
+    InForce,
+}
+
+impl IntentOutcome {
+    /// Derives the outcome from the last leaf at state time `now`. `rollback` is the transaction that undoes the
+    /// effect. `final_refusal` is why the intent will not commit, as a node reports it.
+    pub(super) fn of(
+        last: &Event,
+        rollback: Option<TransactionId>,
+        intent: &SovereignActionIntentV1,
+        final_refusal: Option<Refusal>,
+        now: u64,
+    ) -> IntentOutcome {
+        match last {
+            Event::Authorized(body) if body.capability.expires_at <= now => IntentOutcome::Expired,
+            Event::Authorized(_) => {
+                final_refusal.map_or(IntentOutcome::Authorized, IntentOutcome::Refused)
+            }
+            Event::Prepared(..) => IntentOutcome::Prepared,
+            Event::Committed(marker) => IntentOutcome::of_marker(marker, now),
+            Event::Aborted(_, _, reason) => IntentOutcome::Aborted(reason.clone()),
+            Event::Withdrawn(_, origin) => {
+                let withdrawal = WithdrawalV1::from_canonical(&origin.payload.0);
+                IntentOutcome::Withdrawn(
+                    withdrawal.map_or(String::new(), |it| it.reason.to_string()),
+                )
+            }
+            Event::Declined(_, person, reason) => {
+                IntentOutcome::Declined(declined_by(person, reason))
+            }
+            Event::EffectClaimed(..) => IntentOutcome::Claimed,
+            Event::EffectWithheld(..) => IntentOutcome::Withheld,
+            Event::RollbackOrdered(_) => IntentOutcome::Undoing(None),
+            Event::EffectReported(id, outcome, ..) | Event::EffectResolved(id, outcome, _)
+                if rollback == Some(*id) =>
+            {
+                IntentOutcome::Undoing(Some(*outcome))
+            }
+            Event::EffectReported(_, outcome, head, _)
+            | Event::EffectResolved(_, outcome, head) => {
+                IntentOutcome::Ended(*outcome, head.clone())
+            }
+            Event::Activated(..) => IntentOutcome::InForce,
+            _ if intent.expires_at <= now => IntentOutcome::Expired,
+            _ => final_refusal.map_or(IntentOutcome::Undecided, IntentOutcome::Refused),
+        }
+    }
+
+    fn of_marker(marker: &CommitMarkerV1, now: u64) -> IntentOutcome {
+        match marker.effect_deadline <= now {
+            true => IntentOutcome::Lapsed,
+            false => IntentOutcome::Committed(marker.effect_deadline),
+        }
+    }
+
+    /// The stable word for programs, as listed in docs/reference/output.md.
+    pub(super) fn word(&self) -> &'static str {
+        match self {
+            IntentOutcome::Undecided => "undecided",
+            IntentOutcome::Refused(_) => "refused",
+            IntentOutcome::Withdrawn(_) => "withdrawn",
+            IntentOutcome::Declined(_) => "declined",
+            IntentOutcome::Expired => "expired",
+            IntentOutcome::Authorized => "authorized",
+            IntentOutcome::Prepared => "prepared",
+            IntentOutcome::Aborted(_) => "aborted",
+            IntentOutcome::Committed(_) => "committed",
+            IntentOutcome::Lapsed => "lapsed",
+            IntentOutcome::Claimed => "claimed",
+            IntentOutcome::Withheld => "withheld",
+            IntentOutcome::Ended(outcome, _) => outcome.word(),
+            IntentOutcome::Undoing(None) => "being_undone",
+            IntentOutcome::Undoing(Some(OutcomeKind::Done)) => "undone",
+            IntentOutcome::Undoing(Some(_)) => "not_undone",
+            IntentOutcome::InForce => "in_force",
+        }
+    }
+
+    /// Whether the intent has no decision.
+    pub(super) fn is_undecided(&self) -> bool {
+        matches!(
+            self,
+            IntentOutcome::Undecided
+                | IntentOutcome::Refused(_)
+                | IntentOutcome::Withdrawn(_)
+                | IntentOutcome::Expired
+        )
+    }
+
+    /// The sentence for people. `cause` is why the intent has not committed, as the nodes report it.
+    pub(super) fn summary(
+        &self,
+        intent: &SovereignActionIntentV1,
+        cause: Option<&Cause>,
+    ) -> String {
+        // Without an executor, the journal itself carries out the change.
+        let executor = intent.executor_subject_id_optional.as_ref();
+        let executor = executor.map_or("the journal", |it| it.as_str());
+        let resource = intent.payload.resource();
+        let why = |refusal| explanation(refusal, cause);
+        let current_refusal = cause.and_then(Cause::refusal);
+        match self {
+            IntentOutcome::Undecided => match current_refusal {
+                Some(refusal) => format!("not decided yet, because of {}", why(refusal)),
+                None => "not decided yet".to_owned(),
+            },
+            IntentOutcome::Refused(refusal) => why(*refusal),
+            IntentOutcome::Withdrawn(reason) | IntentOutcome::Declined(reason) => reason.clone(),
+            IntentOutcome::Expired => "expired before COMMIT".to_owned(),
+            IntentOutcome::Authorized => match current_refusal {
+                Some(refusal) => {
+                    format!("decided, but not prepared yet, because of {}", why(refusal))
+                }
+                None => "decided; PREPARE is next".to_owned(),
+            },
+            IntentOutcome::Prepared => "decided and prepared; COMMIT is next".to_owned(),
+            IntentOutcome::Aborted(reason) => {
+                format!(
+                    "aborted after the decision, before COMMIT: {}",
+                    why(refusal_of(reason))
+                )
+            }
+            IntentOutcome::Committed(until) => format!(
+                "committed; {executor} can carry it out until {}",
+                rfc3339(*until)
+            ),
+            IntentOutcome::Lapsed => {
+                format!("committed, but {executor} did not carry it out in time")
+            }
+            IntentOutcome::Claimed => format!("committed; {executor} is carrying it out"),
+            IntentOutcome::Withheld => {
+                "committed, but a stop came first: it was not carried out".to_owned()
+            }
+            IntentOutcome::Ended(outcome, head) => {
+                let head = summary::head(head);
+                match outcome {
+                    OutcomeKind::Done => format!("{resource} is at {head}"),
+                    OutcomeKind::Failed => {
+                        format!(
+                            "{executor} reports that the effect did not happen; {resource} is at {head}"
+                        )
+                    }
+                    OutcomeKind::OutcomeUnknown => {
+                        format!("{executor} does not know whether the effect happened")
+                    }
+                }
+            }
+            IntentOutcome::Undoing(None) => {
+                format!("a stop came after the effect; {executor} must undo it")
+            }
+            IntentOutcome::Undoing(Some(OutcomeKind::Done)) => {
+                format!("a stop came after the effect; {executor} has undone it")
+            }
+            IntentOutcome::Undoing(Some(_)) => format!(
+                "a stop came after the effect; {executor} could not undo it; {resource} stays closed until a reset"
+            ),
+            IntentOutcome::InForce => format!("the change to {resource} is in force"),
+        }
+    }
+
+    /// The next step for the reader, or `None` if there is nothing to do.
+    pub(super) fn next(
+        &self,
+        facts: &IntentFacts,
+        transaction: Option<&TransactionId>,
+        cause: Option<&Cause>,
+    ) -> Option<String> {
+        let (digest, intent) = (&facts.digest, &facts.intent);
+        let hint = |refusal: Refusal| Cause::of_refusal(refusal).hint().map(str::to_owned);
+        let cause_hint = cause.and_then(Cause::hint);
+        let by_persons = intent.required_authority_variant == AuthorityVariant::Human;
+        // A stop or a new epoch also voids an effect that is not claimed yet.
+        let void = facts
+            .surroundings
+            .as_ref()
+            .and_then(|it| it.void_reason(intent));
+        let void = void.filter(|it| *it != Refusal::StaleHead);
+        match self {
+            IntentOutcome::Undecided if by_persons && cause.is_none() => {
+                let approve = format!("redlatch approve {digest}");
+                Some(authenticator::command_for_person(facts.kind, approve))
+            }
+            IntentOutcome::Undecided | IntentOutcome::Refused(_) | IntentOutcome::Authorized => {
+                cause_hint.map(str::to_owned)
+            }
+            IntentOutcome::Withdrawn(reason) => {
+                let known = hint_in(reason).or(cause_hint).map(str::to_owned);
+                known.or_else(|| refusal_in(reason).and_then(hint))
+            }
+            IntentOutcome::Committed(_) if void.is_some() && intent.action.is_external() => {
+                void.and_then(hint)
+            }
+            IntentOutcome::Declined(_) => Some(AFTER_DECLINE.to_owned()),
+            IntentOutcome::Expired => hint(Refusal::Expired),
+            IntentOutcome::Aborted(reason) => hint(refusal_of(reason)),
+            IntentOutcome::Committed(_) if intent.payload.land().is_some() => {
+                Some(format!("redlatch land … --intent {digest}"))
+            }
+            IntentOutcome::Committed(_) if intent.action.is_external() => {
+                Some(format!("redlatch effect claim {digest}"))
+            }
+            IntentOutcome::Lapsed => hint(Refusal::EffectLapsed),
+            IntentOutcome::Withheld => hint(Refusal::RedLatched),
+            IntentOutcome::Ended(OutcomeKind::OutcomeUnknown, _) => {
+                let id = transaction.map(ToString::to_string).unwrap_or_default();
+                Some(format!(
+                    "check the resource, then report the result: redlatch propose resolve {id} done"
+                ))
+            }
+            IntentOutcome::Ended(OutcomeKind::Failed, _) => {
+                Some("propose the action again".to_owned())
+            }
+            IntentOutcome::Undoing(Some(OutcomeKind::Failed | OutcomeKind::OutcomeUnknown)) => {
+                Some(
+                    "redlatch red show has the reason; resetting the stop reopens the resource"
+                        .to_owned(),
+                )
+            }
+            IntentOutcome::Ended(..)
+            | IntentOutcome::Undoing(_)
+            | IntentOutcome::InForce
+            | IntentOutcome::Claimed
+            | IntentOutcome::Committed(_)
+            | IntentOutcome::Prepared => None,
+        }
+    }
+}
+
+/// The transaction of a decided intent.
+pub(super) fn transaction<'a>(
+    events: impl IntoIterator<Item = &'a Event>,
+) -> Option<TransactionId> {
+    events.into_iter().find_map(|event| match event {
+        Event::Authorized(body) => Some(PositiveAuthorityTransactionV1::id_of(&body.capability_id)),
+        _ => None,
+    })
+}
+
+/// The transaction of the latest rollback order.
+pub(super) fn rollback<'a>(events: impl IntoIterator<Item = &'a Event>) -> Option<TransactionId> {
+    let orders = events.into_iter().filter_map(|event| match event {
+        Event::RollbackOrdered(order) => Some(order.transaction_id),
+        _ => None,
+    });
+    orders.last()
+}
+
+/// The code of a refusal, its meaning, and its cause if that is known.
+fn explanation(refusal: Refusal, cause: Option<&Cause>) -> String {
+    let meaning = format!("{}: {}", refusal.code(), clause(refusal.what()));
+    match cause.filter(|it| !it.what.is_empty()) {
+        Some(cause) => format!("{meaning}; cause: {}", cause.what),
+        None => meaning,
+    }
+}
+
+/// The refusal code in a reason, if it has one.
+fn refusal_in(reason: &str) -> Option<Refusal> {
+    let mut words = reason.split(' ').map(|it| it.trim_end_matches(':'));
+    words.find_map(|it| it.parse().ok())
+}
+
+/// Changes a sentence so that it can follow a colon: lower-case first letter, no full stop.
+fn clause(text: &str) -> String {
+    let mut letters = text.trim_end_matches('.').chars();
+    let first = letters.next().map(|it| it.to_ascii_lowercase());
+    first.into_iter().chain(letters).collect()
+}

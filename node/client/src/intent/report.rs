@@ -1,0 +1,302 @@
+//! What happened to an intent, and why.
+//!
+//! ```text
+//!   journal: freeze ▸ decision ▸ … ▸ effect   each leaf with its receipt ─┐
+//!   nodes:   progress of the decision, from the node that knows most ─────┼─▶ IntentFacts ─▶ IntentReport ─▶ output
+//!            state time, current rules ───────────────────────────────────┘
+//! ```
+//!
+//! A decision comes from its leaf, and a receipt proves it. Only the leader knows the progress of an undecided intent,
+//! and nothing proves it. The output says which of the two applies.
+
+use futures::future::join_all;
+use redlatch_ballot::tally::Floors;
+use redlatch_journal::{IndexKey, summary};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::{Authorized, Basis, Event};
+use redlatch_types::records::{
+    AgentQuorumDecisionV1, OrganismKind, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
+};
+use redlatch_types::{Canonical, IntentDigest, Refusal};
+
+use super::cause::{Cause, NODE_TIMEOUT, Observation, Prospect, Surroundings, UNDECIDED_STAGE};
+use super::outcome::{self, IntentOutcome};
+use super::votes;
+use crate::answer::{Advice, Decimal, Decision, IntentLeaf, IntentReport, Leaf, Sentinel};
+use crate::client::Client;
+use crate::describe;
+use crate::failure::Failure;
+
+/// A leaf of the journal about the intent.
+struct Step {
+    position: u64,
+    event: Event,
+    /// Whether a receipt proves the leaf under the configured trust policy.
+    proven: bool,
+}
+
+/// Everything known about an intent.
+pub(super) struct IntentFacts {
+    /// Whether persons can decide in the terminal.
+    pub(super) kind: OrganismKind,
+    pub(super) digest: IntentDigest,
+    pub(super) intent: SovereignActionIntentV1,
+    /// In the order of their positions. The freeze comes first.
+    steps: Vec<Step>,
+    /// Progress of the decision, from the node that knows most.
+    progress: v1::ProgressResponse,
+    /// The current rules and the resource. `None` if no node reports them.
+    pub(super) surroundings: Option<Surroundings>,
+    /// How many approvals, from how many failure domains, the verifiers' decision needs.
+    floors: Option<Floors>,
+    /// State time in milliseconds.
+    now: u64,
+}
+
+impl Client {
+    /// What happened to an intent, and why.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers, if the journal has no such intent, or if a proof is invalid.
+    pub async fn intent(&self, digest: IntentDigest) -> Result<IntentReport, Failure> {
+        let client = &self.for_call().await?;
+        Ok(report(&fetch_facts(client, digest).await?))
+    }
+}
+
+/// What the verifiers advise the persons who decide an intent. A node reports it, and nothing proves it.
+pub(crate) async fn fetch_advice(client: &Client, intent: IntentDigest) -> Vec<Advice> {
+    votes::advice_of_node(&fetch_progress(client, intent).await.advice)
+}
+
+async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFacts, Failure> {
+    let mut steps = Vec::new();
+    for key in [
+        IndexKey::Frozen(digest),
+        IndexKey::Authorized(digest),
+        IndexKey::Ended(digest),
+    ] {
+        steps.extend(fetch_step(client, key).await?);
+    }
+    if let Some(id) = outcome::transaction(steps.iter().map(|it| &it.event)) {
+        for key in [
+            IndexKey::Prepared(id),
+            IndexKey::Committed(id),
+            IndexKey::Effect(id),
+            IndexKey::Rollback(id),
+        ] {
+            steps.extend(fetch_step(client, key).await?);
+        }
+    }
+    if let Some(order) = outcome::rollback(steps.iter().map(|it| &it.event)) {
+        steps.extend(fetch_step(client, IndexKey::Effect(order)).await?);
+    }
+    steps.sort_by_key(|it| it.position);
+    let frozen = steps.iter().find_map(|it| match &it.event {
+        Event::Frozen(of, _, intent, _) if *of == digest => Some((**intent).clone()),
+        _ => None,
+    });
+    let Some(intent) = frozen else {
+        let text = format!("the journal has no intent {digest}");
+        return Err(Failure::new(ExitCode::Error, text)
+            .hint("redlatch journal tail lists the latest intents"));
+    };
+    let surroundings = Surroundings::fetch(client, &intent, NODE_TIMEOUT).await;
+    Ok(IntentFacts {
+        kind: client.genesis.kind,
+        digest,
+        progress: fetch_progress(client, digest).await,
+        floors: surroundings.as_ref().and_then(|it| it.floors(&intent)),
+        surroundings,
+        // Without a status, no intent counts as expired.
+        now: client
+            .signed_status()
+            .await
+            .map_or(0, |status| status.record().state_time),
+        intent,
+        steps,
+    })
+}
+
+/// Fetches a leaf, and its proof if one arrives in time. An invalid proof ends the command.
+async fn fetch_step(client: &Client, key: IndexKey) -> Result<Option<Step>, Failure> {
+    let at = At::IndexKey(key.to_bytes());
+    let (position, bytes) = match client
+        .ask(async |left| client.nodes.leaf(at, left).await)
+        .await
+    {
+        Ok(found) => found,
+        Err(CallError::Absent(_)) => return Ok(None),
+        Err(other) => return Err(other.into()),
+    };
+    let receipt = client
+        .nodes
+        .receipt(At::Position(position), NODE_TIMEOUT)
+        .await;
+    let proof = receipt.ok().map(|it| client.verified(&it));
+    let (event, proven) = match proof {
+        Some(Ok((event, _))) => (Some(event), true),
+        Some(Err(failure)) if failure.code == ExitCode::Error => return Err(failure),
+        Some(Err(_)) | None => (Event::from_canonical(&bytes).ok(), false),
+    };
+    // Ignore a leaf that does not match the requested key.
+    let event = event.filter(|event| IndexKey::of(event).contains(&key));
+    Ok(event.map(|event| Step {
+        position,
+        event,
+        proven,
+    }))
+}
+
+/// Asks for the progress of the decision. Before the decision only the leader knows it. Afterwards this asks every node,
+/// and returns the answer with the most votes.
+async fn fetch_progress(client: &Client, digest: IntentDigest) -> v1::ProgressResponse {
+    match client.nodes.progress(digest, NODE_TIMEOUT).await {
+        Ok(progress) if progress.stage == UNDECIDED_STAGE => return progress,
+        _ => {}
+    }
+    let members = client.nodes.members();
+    let questions = members.map(|member| async move {
+        let node = client.node(&member.name).ok()?;
+        node.progress(digest, NODE_TIMEOUT).await.ok()
+    });
+    let answers = join_all(questions).await.into_iter().flatten();
+    let known_votes = |it: &v1::ProgressResponse| {
+        let votes = it.votes.iter().filter(|vote| vote.state != "silent");
+        let (votes, advice) = (votes.count(), it.advice.len());
+        (votes, it.votes.len(), advice, it.notes.len())
+    };
+    answers.max_by_key(known_votes).unwrap_or_default()
+}
+
+/// Builds the answer.
+fn report(facts: &IntentFacts) -> IntentReport {
+    let intent = &facts.intent;
+    let progress = &facts.progress;
+    let observation = Observation {
+        intent,
+        surroundings: facts.surroundings.as_ref(),
+        progress,
+        floors: facts.floors,
+        now: facts.now,
+    };
+    let cause = observation.cause();
+    let last = facts.steps.last().map(|it| &it.event);
+    let rollback = outcome::rollback(facts.steps.iter().map(|it| &it.event));
+    let intent_outcome = last.map_or(IntentOutcome::Undecided, |last| {
+        let final_cause = cause.as_ref().filter(|it| it.prospect != Prospect::Waiting);
+        let final_refusal = final_cause.and_then(Cause::refusal);
+        IntentOutcome::of(last, rollback, intent, final_refusal, facts.now)
+    });
+    // From PREPARE on, refusals of earlier attempts no longer matter.
+    let is_waiting = intent_outcome == IntentOutcome::Authorized;
+    let cause = cause.filter(|_| intent_outcome.is_undecided() || is_waiting);
+    let cause = cause.as_ref();
+    let decision = decision(facts, cause.and_then(Cause::refusal));
+    // A WITHHELD ends the ballot before the verifiers can answer.
+    let is_withheld = progress.verdict == Verdict::Withheld.word();
+    let missing = match intent_outcome.is_undecided() && !decision.proven && !is_withheld {
+        true => votes::missing(facts.floors, &decision.votes),
+        false => Vec::new(),
+    };
+    let offline = votes::needed_back(facts.floors, &decision.votes);
+    let is_outage = cause.is_some_and(Cause::is_outage_of_verifiers);
+    let transaction = outcome::transaction(facts.steps.iter().map(|it| &it.event));
+    let leaves = facts.steps.iter().map(|it| IntentLeaf {
+        proven: it.proven,
+        leaf: Leaf {
+            position: Decimal(it.position),
+            event_view: describe::event_view(&it.event),
+        },
+    });
+    let executor = intent.executor_subject_id_optional.as_ref();
+    IntentReport {
+        intent: facts.digest.to_string(),
+        state: intent_outcome.word().to_owned(),
+        summary: intent_outcome.summary(intent, cause),
+        action: intent.action.to_string(),
+        change: summary::what(&intent.payload),
+        resource: intent.payload.resource().to_string(),
+        proposer: intent.proposer_subject_id.to_string(),
+        executor: executor.map(ToString::to_string),
+        next: match is_outage {
+            false => intent_outcome.next(facts, transaction.as_ref(), cause),
+            true => Some(format!(
+                "Bring {} back, then propose the action again as a new intent.",
+                offline.join(" and ")
+            )),
+        },
+        decision,
+        advice: votes::advice_of_node(&progress.advice),
+        missing,
+        leaves: leaves.collect(),
+    }
+}
+
+/// The decision in the journal, or else its progress as a node reports it.
+fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
+    let decided = facts.steps.iter().find_map(|step| match &step.event {
+        Event::Authorized(body) => Some((step.proven, &**body)),
+        _ => None,
+    });
+    let progress = &facts.progress;
+    let reported = Decision {
+        decided_by: facts.intent.required_authority_variant.to_string(),
+        proven: false,
+        sentinel: Sentinel {
+            verdict: (!progress.verdict.is_empty()).then(|| progress.verdict.clone()),
+            reason: progress.verdict_reason.clone(),
+        },
+        votes: progress.votes.iter().map(votes::of_node).collect(),
+        signers: Vec::new(),
+        approvers: Vec::new(),
+        clauses: Vec::new(),
+        refusal: refusal.map(|it| it.code().to_owned()),
+        notes: progress.notes.clone(),
+    };
+    match decided {
+        Some((proven, body)) => decision_of_leaf(body, proven, &progress.votes, reported),
+        None => reported,
+    }
+}
+
+/// The decision as recorded in its leaf. `reported` has the fields that the leaf does not contain.
+fn decision_of_leaf(
+    body: &Authorized,
+    proven: bool,
+    votes: &[v1::ProgressVote],
+    reported: Decision,
+) -> Decision {
+    let green = SentinelVerdictV1::from_canonical(&body.green.body.0);
+    let green = green.is_ok_and(|it| it.verdict == Verdict::Green);
+    let mut decision = Decision {
+        proven,
+        sentinel: Sentinel {
+            verdict: green.then(|| Verdict::Green.to_string()),
+            reason: String::new(),
+        },
+        ..reported
+    };
+    match &body.basis {
+        Basis::Quorum(basis) => {
+            if let Ok(record) = AgentQuorumDecisionV1::from_canonical(&basis.decision.body.0) {
+                decision.votes = votes::of_decision(&record, votes);
+                decision.signers = record.signers.iter().map(ToString::to_string).collect();
+            }
+        }
+        Basis::Human(human, _) => {
+            decision.approvers = human.approvers.iter().map(ToString::to_string).collect();
+        }
+        Basis::Policy(policy, _) => {
+            let clauses = policy.matched_clauses.iter();
+            decision.clauses = clauses.map(ToString::to_string).collect();
+        }
+    }
+    decision
+}
+
+#[cfg(test)]
+mod tests;

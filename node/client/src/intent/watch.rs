@@ -1,0 +1,492 @@
+//! Follows one intent in the journal: frozen, authorized (decided), prepared, committed, and then its effect.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use redlatch_journal::IndexKey;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::CallError;
+use redlatch_link::world::Monotonic;
+use redlatch_proto::v1;
+use redlatch_types::event::{Basis, Event};
+use redlatch_types::records::{
+    AbortReason, AuthorityVariant, OutcomeKind, PositiveAuthorityTransactionV1,
+    SovereignActionIntentV1, Text, WithdrawalV1,
+};
+use redlatch_types::{Canonical, IntentDigest, MarkerNumber, Refusal, SubjectId, TransactionId};
+
+use crate::client::request::Request;
+use crate::client::{Client, Signer, Stamp};
+use crate::failure::{Failure, refused};
+use crate::intent::cause::{Cause, Observation, Prospect, Surroundings};
+use crate::progress::{Progress, Step};
+use crate::tail::Tail;
+
+/// How long a withdrawal command is valid, in state time.
+const WITHDRAWAL_TTL_MS: u64 = 60 * 1_000;
+/// How often the nodes are asked about the decision.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What a proposer can do after persons have declined their intent.
+pub(crate) const AFTER_DECLINE: &str =
+    "too few persons remain who could approve it; settle the reason, then propose a new intent";
+
+/// Result of waiting for COMMIT.
+#[derive(Clone, Debug)]
+pub(crate) enum CommitWait {
+    /// The commit marker was written.
+    Committed(CommitLeaf),
+    /// The journal shows that the intent was aborted or withdrawn.
+    Ended(Failure),
+    /// The nodes say that this intent will not commit.
+    Rejected(Cause),
+    /// The wait has ended, or the intent has expired. Contains what was in the way last, if anything.
+    TimedOut(Option<Cause>),
+}
+
+/// How an intent took effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Completion {
+    /// The commit marker is written. Its executor carries out the effect.
+    Committed(u64),
+    /// The change to the organism is in force.
+    InForce(u64),
+}
+
+impl Completion {
+    /// The word in JSON answers.
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Completion::Committed(_) => "committed",
+            Completion::InForce(_) => "in_force",
+        }
+    }
+
+    /// Position of the leaf.
+    pub(crate) fn position(self) -> u64 {
+        let (Completion::Committed(position) | Completion::InForce(position)) = self;
+        position
+    }
+}
+
+/// The commit marker of an intent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CommitLeaf {
+    pub(crate) transaction: TransactionId,
+    pub(crate) marker: MarkerNumber,
+    pub(crate) position: u64,
+    /// How long after COMMIT the executor may claim the effect.
+    pub(crate) effect_time: Duration,
+}
+
+/// Follows an intent from its freeze on.
+pub(crate) struct Watch<'a> {
+    client: &'a Client,
+    intent: IntentDigest,
+    record: SovereignActionIntentV1,
+    transaction: Option<TransactionId>,
+    /// State time at the last leaf that was read.
+    now: u64,
+    /// State time at which the intent or its decision expires.
+    expires_at: u64,
+    leaves: Tail,
+    progress_lines: ProgressLines,
+}
+
+impl<'a> Watch<'a> {
+    /// Starts at the leaf that froze the intent.
+    pub(crate) async fn new(
+        client: &'a Client,
+        intent: IntentDigest,
+    ) -> Result<Watch<'a>, Failure> {
+        let (next, leaf) = match client.leaf(&IndexKey::Frozen(intent)).await {
+            Ok(found) => found,
+            Err(CallError::Absent(_)) => return Err(refused(Refusal::UnknownIntent)),
+            Err(other) => return Err(other.into()),
+        };
+        let Ok(Event::Frozen(_, frozen_at, record, _)) = Event::from_canonical(&leaf) else {
+            let text = format!("cannot read intent {intent} in the journal");
+            return Err(Failure::new(ExitCode::Error, text)
+                .hint("install the same version of redlatch as on the nodes"));
+        };
+        Ok(Watch {
+            client,
+            intent,
+            transaction: None,
+            now: frozen_at,
+            expires_at: record.expires_at,
+            record: *record,
+            leaves: Tail::new(&client.nodes, next),
+            progress_lines: ProgressLines::default(),
+        })
+    }
+
+    pub(crate) fn intent(&self) -> IntentDigest {
+        self.intent
+    }
+
+    /// Whether persons decide the intent.
+    pub(crate) fn is_for_persons(&self) -> bool {
+        self.record.required_authority_variant == AuthorityVariant::Human
+    }
+
+    /// The state time at which the intent expires.
+    pub(crate) fn expires_at(&self) -> u64 {
+        self.expires_at
+    }
+
+    /// How long the intent lives at most, from the last leaf that was read.
+    pub(crate) fn lifetime(&self) -> Duration {
+        Duration::from_millis(self.expires_at.saturating_sub(self.now))
+    }
+
+    /// Whether the journal shows that the intent expired before its COMMIT.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.now >= self.expires_at
+    }
+
+    /// Reads leaves until the commit marker, the end of the decision, or the timeout.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal cannot be read. The intent may still be open.
+    pub(crate) async fn await_commit(&mut self, until: Monotonic) -> Result<CommitWait, Failure> {
+        let mut cause = None;
+        let mut poll = Monotonic::now().plus(PROGRESS_INTERVAL);
+        while Monotonic::now() < until && !self.has_expired() {
+            match self.next_event(poll.min(until)).await? {
+                Some((position, Event::Committed(marker)))
+                    if marker.intent_digest == self.intent =>
+                {
+                    self.report(position, Step::Committed(marker.marker));
+                    let effect_ms = marker.effect_deadline.saturating_sub(marker.committed_at);
+                    return Ok(CommitWait::Committed(CommitLeaf {
+                        transaction: marker.transaction_id,
+                        marker: marker.marker,
+                        position,
+                        effect_time: Duration::from_millis(effect_ms),
+                    }));
+                }
+                Some((position, other)) => {
+                    if let Err(failure) = self.report_step(position, &other) {
+                        return Ok(CommitWait::Ended(failure));
+                    }
+                }
+                None => {
+                    cause = self.fetch_cause().await;
+                    if let Some(cause) = cause.take_if(|it| it.prospect != Prospect::Waiting) {
+                        return Ok(CommitWait::Rejected(cause));
+                    }
+                    poll = Monotonic::now().plus(PROGRESS_INTERVAL);
+                }
+            }
+        }
+        Ok(CommitWait::TimedOut(cause))
+    }
+
+    /// Reads leaves until the intent takes effect. For an external effect, that is the commit marker.
+    ///
+    /// # Errors
+    /// [`Failure`] if the intent was aborted or refused, or if the time is up.
+    pub(crate) async fn await_effect(&mut self, until: Monotonic) -> Result<Completion, Failure> {
+        let commit_leaf = match self.await_commit(until).await? {
+            CommitWait::Committed(commit_leaf) => commit_leaf,
+            CommitWait::Ended(failure) => return Err(failure),
+            CommitWait::Rejected(cause) => return Err(cause.failure()),
+            CommitWait::TimedOut(_) if self.has_expired() => return Err(refused(Refusal::Expired)),
+            CommitWait::TimedOut(cause) => return Err(not_in_time(self.intent, cause)),
+        };
+        // Other changes take effect in the journal itself.
+        if self.record.action.is_external() {
+            return Ok(Completion::Committed(commit_leaf.position));
+        }
+        while let Some((position, event)) = self.next_event(until).await? {
+            match event {
+                Event::Activated(id, ..) if id == commit_leaf.transaction => {
+                    self.report(position, Step::Activated);
+                    return Ok(Completion::InForce(position));
+                }
+                _ => {}
+            }
+        }
+        Err(not_in_time(self.intent, None))
+    }
+
+    /// Asks the nodes what is in the intent's way, and reports what is new about the decision. Every success is read
+    /// from the journal, so a missing answer is no error.
+    async fn fetch_cause(&mut self) -> Option<Cause> {
+        let (client, intent) = (self.client, &self.record);
+        let surroundings = Surroundings::fetch(client, intent, PROGRESS_INTERVAL).await;
+        let progress = client.nodes.progress(self.intent, PROGRESS_INTERVAL).await;
+        let progress = progress.ok()?;
+        self.progress_lines.report_new(client, &progress);
+        let observation = Observation {
+            intent,
+            surroundings: surroundings.as_ref(),
+            progress: &progress,
+            floors: surroundings.as_ref().and_then(|it| it.floors(intent)),
+            now: self.now,
+        };
+        // Without the rules, an outage of verifiers looks like their rejection. The next answer tells them apart.
+        let mut cause = observation.cause()?;
+        if surroundings.is_none() {
+            cause.prospect = Prospect::Waiting;
+        }
+        Some(cause)
+    }
+
+    /// Reads leaves until the gate reports the effect. Returns `None` after `wait`.
+    pub(crate) async fn outcome(
+        &mut self,
+        wait: Duration,
+    ) -> Result<Option<(u64, OutcomeKind)>, Failure> {
+        let until = Monotonic::now().plus(wait);
+        while let Some((position, event)) = self.next_event(until).await? {
+            match event {
+                Event::EffectClaimed(id, ..) if Some(id) == self.transaction => {
+                    self.report(position, Step::EffectClaimed);
+                }
+                Event::EffectReported(id, outcome, ..) if Some(id) == self.transaction => {
+                    self.report(position, Step::EffectReported(outcome));
+                    return Ok(Some((position, outcome)));
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn report(&self, position: u64, step: Step) {
+        self.client.report(Progress::Step(position, step));
+    }
+
+    /// Reports a leaf of this intent that comes before the commit marker. Fails if the leaf ends the intent.
+    fn report_step(&mut self, position: u64, event: &Event) -> Result<(), Failure> {
+        match event {
+            Event::Ticked(_, state_time, _) => self.now = *state_time,
+            Event::Frozen(digest, ..) if *digest == self.intent => {
+                self.report(position, Step::Frozen(*digest));
+            }
+            Event::Authorized(body) if body.decision.binding.intent_digest == self.intent => {
+                let id = PositiveAuthorityTransactionV1::id_of(&body.capability_id);
+                self.transaction = Some(id);
+                self.expires_at = self.expires_at.min(body.capability.expires_at);
+                let basis = basis(&body.basis);
+                self.report(position, Step::Authorized(basis));
+            }
+            Event::Prepared(id, _) if Some(*id) == self.transaction => {
+                self.report(position, Step::Prepared(*id));
+            }
+            Event::Aborted(_, intent, reason) if *intent == self.intent => {
+                return Err(aborted(position, reason));
+            }
+            Event::Withdrawn(intent, _) if *intent == self.intent => {
+                return Err(aborted(position, &AbortReason::Withdrawn));
+            }
+            Event::DeclineRecorded(intent, person, decline) if *intent == self.intent => {
+                let decline = declined_by(person, &decline.reason);
+                self.report(position, Step::Declined(decline));
+            }
+            Event::Declined(intent, person, reason) if *intent == self.intent => {
+                return Err(declined(position, person, reason));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The next leaf that this version can read, or `None` if there is none until `until`.
+    async fn next_event(&mut self, until: Monotonic) -> Result<Option<(u64, Event)>, Failure> {
+        while let Some(leaf) = self.leaves.next(until).await? {
+            if let Ok(event) = Event::from_canonical(&leaf.leaf) {
+                return Ok(Some((leaf.position, event)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The lines about the decision that were already reported.
+#[derive(Default)]
+struct ProgressLines {
+    lines: BTreeSet<String>,
+}
+
+impl ProgressLines {
+    fn report_new(&mut self, client: &Client, progress: &v1::ProgressResponse) {
+        for line in progress_lines(progress) {
+            if self.lines.insert(line.clone()) {
+                client.report(Progress::Ballot(line));
+            }
+        }
+    }
+}
+
+/// Describes the progress of a decision, line by line.
+fn progress_lines(progress: &v1::ProgressResponse) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !progress.verdict.is_empty() {
+        lines.push(format!(
+            "sentinel        {} {}",
+            progress.verdict, progress.verdict_reason
+        ));
+    }
+    for vote in progress
+        .votes
+        .iter()
+        .filter(|vote| !vote.verdict.is_empty())
+    {
+        lines.push(format!(
+            "vote            {} {}",
+            vote.verifier, vote.verdict
+        ));
+        for finding in vote.findings.iter().filter(|it| it.verdict == vote.verdict) {
+            let sentences = finding.sentences.join("; ");
+            lines.push(format!(
+                "finding         {} {}: {sentences}",
+                vote.verifier, finding.evaluator
+            ));
+        }
+    }
+    lines.extend(
+        progress
+            .notes
+            .iter()
+            .map(|line| format!("note            {line}")),
+    );
+    let line = |line: String| Text::lossy(line.trim_end()).to_string();
+    lines.into_iter().map(line).collect()
+}
+
+/// Who made the decision, in a few words.
+fn basis(basis: &Basis) -> String {
+    match basis {
+        Basis::Quorum(quorum) => format!("{} votes opened", quorum.votes.len()),
+        Basis::Human(decision, _) => {
+            let approvers: Vec<&str> = decision.approvers.iter().map(|it| it.as_str()).collect();
+            format!("approved by {}", approvers.join(", "))
+        }
+        Basis::Policy(decision, _) => {
+            let clauses = decision.matched_clauses.iter();
+            let names: Vec<&str> = clauses.map(|it| it.as_str()).collect();
+            format!("by policy {}", names.join(", "))
+        }
+    }
+}
+
+/// The failure for a refusal code from a node. Control characters in the code are removed.
+pub(crate) fn failure_of_code(code: &str) -> Failure {
+    match code.parse::<Refusal>() {
+        Ok(refusal) => refused(refusal),
+        Err(_) => Failure::new(ExitCode::Refused, format!("refused: {}", Text::lossy(code))),
+    }
+}
+
+fn not_in_time(intent: IntentDigest, cause: Option<Cause>) -> Failure {
+    let reason = cause.map_or_else(String::new, |it| format!(": {} {}", it.code, it.what));
+    let reason = Text::lossy(reason.trim_end());
+    let text = format!("intent {intent} did not take effect in time{reason}");
+    Failure::new(ExitCode::Unavailable, text).hint(format!(
+        "it may still do so: check with redlatch intent show {intent}"
+    ))
+}
+
+/// The refusal that corresponds to an abort reason.
+pub(crate) fn refusal_of(reason: &AbortReason) -> Refusal {
+    match reason {
+        AbortReason::Withdrawn => Refusal::WrongState,
+        AbortReason::Expired => Refusal::Expired,
+        AbortReason::RedLatched => Refusal::RedLatched,
+        AbortReason::Frozen => Refusal::Frozen,
+        AbortReason::EpochFenced => Refusal::EpochFenced,
+        AbortReason::StaleHead => Refusal::StaleHead,
+        AbortReason::GrantEnded => Refusal::BudgetExceeded,
+    }
+}
+
+fn aborted(position: u64, reason: &AbortReason) -> Failure {
+    let mut failure = match reason {
+        AbortReason::Withdrawn => Failure::new(
+            ExitCode::Refused,
+            "refused: withdrawn: the intent was withdrawn",
+        )
+        .hint(
+            "redlatch intent show has the reason; propose the action again if it is still wanted",
+        ),
+        _ => Cause::of_refusal(refusal_of(reason)).failure(),
+    };
+    failure.text += &format!(" (position {position})");
+    failure
+}
+
+fn declined(position: u64, person: &SubjectId, reason: &Text) -> Failure {
+    let decline = declined_by(person, reason);
+    let text = format!("refused: {decline} (position {position})");
+    Failure::new(ExitCode::Refused, text).hint(AFTER_DECLINE)
+}
+
+/// Who declined an intent, and why.
+pub(crate) fn declined_by(person: &SubjectId, reason: &Text) -> String {
+    match reason.as_str() {
+        "" => format!("declined by {person}"),
+        reason => format!("declined by {person}: {reason}"),
+    }
+}
+
+/// Withdraws an intent that is not committed, with this reason.
+///
+/// # Errors
+/// [`ExitCode::Indeterminate`] if the outcome is unknown, or if the intent was committed first.
+pub(crate) async fn withdraw(
+    client: &Client,
+    signer: &Signer,
+    watch: &Watch<'_>,
+    reason: &str,
+) -> Result<(), Failure> {
+    let intent = watch.intent();
+    // Earlier slow answers must not prevent the withdrawal.
+    client.restart_deadline();
+    let request = Request::unrepeatable();
+    let withdrawal = WithdrawalV1 {
+        intent_digest: intent,
+        reason: Text::lossy(reason),
+    };
+    let withdraw = |stamp: &Stamp| signer.withdraw(stamp, &request, &withdrawal);
+    let submitted = client.submit_stamped(signer, &request, WITHDRAWAL_TTL_MS, withdraw);
+    let submitted = submitted.await;
+    let resume = format!("continue with redlatch land … --intent {intent}");
+    match submitted.map(|it| it.accepted()) {
+        // The journal has dropped an intent that has expired or was declined.
+        Ok(Ok(_) | Err(Refusal::UnknownIntent)) => Ok(()),
+        Ok(Err(refusal)) => {
+            let text = format!("indeterminate: intent {intent} could not be withdrawn: {refusal}");
+            Err(Failure::new(ExitCode::Indeterminate, text).hint(resume))
+        }
+        Err(error) => {
+            let text = format!(
+                "indeterminate: intent {intent} may still be committed: {}",
+                error.text
+            );
+            Err(Failure::new(ExitCode::Indeterminate, text).hint(resume))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_refusal_begins_with_the_same_word() {
+        let failures = [
+            failure_of_code("frozen"),
+            failure_of_code("a code of a newer node"),
+            aborted(7, &AbortReason::Frozen),
+            aborted(7, &AbortReason::Withdrawn),
+            declined(7, &"bob".parse().expect("a name"), &Text::lossy("too late")),
+            refused(Refusal::Frozen),
+        ];
+        for failure in failures {
+            assert!(failure.text.starts_with("refused: "), "{}", failure.text);
+        }
+    }
+}

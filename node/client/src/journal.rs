@@ -1,0 +1,100 @@
+//! Reads the leaves of the journal as events, without proofs.
+
+use std::time::Duration;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::Monotonic;
+use redlatch_proto::v1::JournalLeaf;
+use redlatch_types::Canonical;
+use redlatch_types::event::Event;
+
+use crate::answer::Leaf;
+use crate::client::Client;
+use crate::describe;
+use crate::failure::Failure;
+use crate::progress::Progress;
+use crate::tail::{Next, Tail};
+
+/// How many leaves are read if the caller names no position.
+const DEFAULT_LEAVES: u64 = 20;
+/// How long to wait without any answer before reporting it.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The leaves of the journal, from a position on.
+pub struct Leaves {
+    client: Client,
+    tail: Tail,
+    follow: bool,
+}
+
+impl Client {
+    /// Reads the leaves from a position on, or else the latest ones. With `follow`, also waits for new leaves.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn leaves(&self, from: Option<u64>, follow: bool) -> Result<Leaves, Failure> {
+        let client = self.for_call().await?;
+        let from = match from {
+            Some(from) => from,
+            None => {
+                let size = client.signed_status().await?.record().tree_size;
+                size.saturating_sub(DEFAULT_LEAVES)
+            }
+        };
+        let tail = match follow {
+            true => Tail::new(&client.nodes, from),
+            false => Tail::until_end(&client.nodes, from),
+        };
+        Ok(Leaves {
+            client,
+            tail,
+            follow,
+        })
+    }
+}
+
+impl Leaves {
+    /// The next leaf. `None` at the end of the journal, unless new leaves are followed.
+    ///
+    /// # Errors
+    /// [`Failure`] if this build cannot read the leaf. Unless new leaves are followed, also if no node answers.
+    pub async fn next(&mut self) -> Result<Option<Leaf>, Failure> {
+        // Each leaf gets the full deadline, however many leaves there are.
+        let timeout = match self.follow {
+            true => SILENCE_TIMEOUT,
+            false => self.client.deadline(),
+        };
+        let mut is_silent = false;
+        loop {
+            match self.tail.poll(Monotonic::now().plus(timeout)).await? {
+                Next::Leaf(leaf) => return read(&leaf).map(Some),
+                Next::Nothing if self.follow => is_silent = false,
+                Next::Nothing => return Ok(None),
+                Next::Silence(error) if self.follow => {
+                    if !is_silent {
+                        self.client.report(Progress::NoNode(error.to_string()));
+                    }
+                    is_silent = true;
+                }
+                Next::Silence(error) => {
+                    let next = self.tail.position();
+                    return Err(Failure::from(error).hint(format!("continue with --from {next}")));
+                }
+            }
+        }
+    }
+}
+
+fn read(leaf: &JournalLeaf) -> Result<Leaf, Failure> {
+    let event = Event::from_canonical(&leaf.leaf).map_err(|fault| {
+        let text = format!(
+            "this version of redlatch cannot read leaf {}: {fault}",
+            leaf.position
+        );
+        Failure::new(ExitCode::Error, text).hint("install the version that the nodes run")
+    })?;
+    Ok(Leaf {
+        position: leaf.position.into(),
+        event_view: describe::event_view(&event),
+    })
+}

@@ -1,0 +1,119 @@
+//! Checks the branch before an intent is frozen. The gate would refuse the same landings, but only after the decision.
+
+use redlatch_gate::push::{BRANCHES, is_like_an_id};
+use redlatch_link::exit::ExitCode;
+use redlatch_proto::v1;
+use redlatch_types::Refusal;
+use redlatch_types::records::{GitRef, Text};
+
+use super::{Plan, push};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::git::{self, Git, ObjectFormat, ObjectId};
+use crate::intent::cause::{ALREADY_LANDED, BRANCH_MOVED, Cause};
+use crate::progress::Progress;
+
+/// The full name of the branch in `--ref`.
+///
+/// # Errors
+/// [`Failure`] if it is no valid name of a branch.
+pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
+    let usage = |what: String| {
+        Failure::new(ExitCode::Usage, format!("--ref: {what}"))
+            .hint("name a branch, such as main or refs/heads/main")
+    };
+    let name = Text::new(&git::full_ref(typed)).map_err(|error| usage(error.to_string()))?;
+    let short = name.as_str().strip_prefix(BRANCHES);
+    let is_branch = short.is_some_and(|it| it != "HEAD" && !it.split('/').any(is_like_an_id))
+        && git.run(&["check-ref-format", name.as_str()]).is_ok();
+    match is_branch {
+        true => Ok(name),
+        false => Err(usage(format!("{typed:?} is not the name of a branch"))),
+    }
+}
+
+/// The current head of the branch, and its version in the journal.
+pub(super) async fn state(
+    client: &Client,
+    git: &Git,
+    remote: &str,
+    branch: &GitRef,
+    format: ObjectFormat,
+) -> Result<(Vec<u8>, u64), Failure> {
+    let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
+    let state = state.await?;
+    let current_head = push::remote_head(git, remote, branch.reference.as_str(), format)?;
+    let head = head(&state, current_head.as_ref())?;
+    if state.reserved_by.is_some() {
+        // Otherwise only PREPARE would show it.
+        client.report(Progress::BranchReserved);
+    }
+    Ok((head, state.store_version))
+}
+
+/// The current head of the branch. The journal and the repository must agree, if the journal has a head for it.
+fn head(
+    resource_state: &v1::ResourceResponse,
+    current_head: Option<&ObjectId>,
+) -> Result<Vec<u8>, Failure> {
+    let current_head = current_head.map_or(Vec::new(), |id| id.bytes().to_vec());
+    match &resource_state.head {
+        Some(head) if *head != current_head => {
+            let text = format!(
+                "refused: {}: the branch head is {} in the journal, but {} in the repository",
+                Refusal::StaleHead.code(),
+                hex_or_nothing(head),
+                hex_or_nothing(&current_head)
+            );
+            let hint = match resource_state.reserved_by {
+                Some(_) => {
+                    "another landing has just moved the branch: rebase on it, and land again; if this repeats, run \
+                     redlatch gate reconcile on the repository's host"
+                }
+                None => {
+                    "check --repo; if the branch moved without its gate, move it back on the repository's host, and \
+                     run redlatch gate reconcile there"
+                }
+            };
+            Err(Failure::new(ExitCode::Refused, text).hint(hint))
+        }
+        _ => Ok(current_head),
+    }
+}
+
+fn hex_or_nothing(id: &[u8]) -> String {
+    if id.is_empty() {
+        "nothing".to_owned()
+    } else {
+        hex::encode(id)
+    }
+}
+
+/// Checks that the landing moves the branch forward.
+///
+/// # Errors
+/// [`Failure`] if the branch has the commit already, or if the commit is not based on its head.
+pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
+    let (git, commit) = (&plan.git, &plan.commit);
+    let Some(head) = ObjectId::parse(&hex::encode(&plan.land.old.0), plan.format) else {
+        return Ok(());
+    };
+    if head == *commit {
+        return Err(Cause::over(Refusal::UnlandableCandidate, ALREADY_LANDED).failure());
+    }
+    let has_head = git.resolve(&head.to_string(), plan.format).is_ok();
+    if has_head && git.is_ancestor(&head, commit)? {
+        return Ok(());
+    }
+    if has_head && git.is_ancestor(commit, &head)? {
+        let what = format!("the branch already contains the commit, and its head is {head}");
+        let failure = Cause::over(Refusal::StaleHead, what).failure();
+        return Err(failure.hint("there is nothing to land"));
+    }
+    // A shallow clone cannot tell. The verifiers and the gate can.
+    if git.is_shallow() {
+        return Ok(());
+    }
+    let what = format!("{BRANCH_MOVED} to {head}, and the commit is not based on that");
+    Err(Cause::over(Refusal::StaleHead, what).failure())
+}

@@ -1,0 +1,383 @@
+//! Freezes the intent of a landing, and waits for its COMMIT. Withdraws the intent if the command gives up.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use redlatch_journal::registry::{FEATURE_LEVEL, classify};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::Submitted;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1;
+use redlatch_proto::v1::support_request::Support;
+use redlatch_types::event::Accepted;
+use redlatch_types::limits::INTENT_TTL_MS_MAX;
+use redlatch_types::records::{ActionPayload, AuthorityVariant, ProposalV1};
+use redlatch_types::{IntentDigest, MissionNumber, Refusal};
+
+use super::evidence::Evidence;
+use super::{Plan, RETRY_PAUSE, Start, WAIT, resume_hint};
+use crate::client::request::Request;
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, refused, unexpected_answer};
+use crate::in_force::InForce;
+use crate::intent;
+use crate::intent::cause::{BRANCH_MOVED, Cause, Prospect, RECEIPTS_MISSING};
+use crate::intent::watch::{self, CommitLeaf, CommitWait, Watch};
+use crate::progress::Progress;
+
+/// How long the FreezeIntent command is valid, in state time.
+const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
+/// How long persons have to decide, without `--wait`.
+const REVIEW_TIME: Duration = Duration::from_secs(60 * 60);
+/// How often the receipts are sent again while waiting for a decision.
+const RECEIPTS_RESEND_INTERVAL: Duration = Duration::from_secs(2);
+/// The longest time that a ballot takes. With less time left, the landing is not proposed again.
+const BALLOT_TIME: Duration = Duration::from_secs(30);
+/// Pause after the second and each later ballot that an outage has ended. The sentinel counts every intent.
+const PROPOSAL_PAUSE: Duration = Duration::from_secs(10);
+
+/// Gets one landing decided.
+pub(super) struct Proposer<'a> {
+    pub(super) client: &'a Client,
+    pub(super) signer: &'a Signer,
+    pub(super) in_force: &'a InForce,
+    pub(super) plan: &'a Plan<'a>,
+}
+
+impl<'a> Proposer<'a> {
+    /// Waits until an intent of the landing is committed. Proposes the landing again if an outage ends its ballot.
+    ///
+    /// # Errors
+    /// [`Failure`] with the cause. The intent can then no longer commit, unless the failure is indeterminate.
+    pub(super) async fn commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
+        let mut intent = match &self.plan.start {
+            Start::Resume(intent) => *intent,
+            Start::Freeze(request, store_version) => self.freeze(request, *store_version).await?,
+        };
+        let (started, mut pause) = (Monotonic::now(), Duration::ZERO);
+        loop {
+            let mut watch = self.follow(intent, started).await?;
+            let until = started.plus(self.wait(&watch));
+            let (failure, prospect) = match self.await_commit(&mut watch, until).await {
+                Ok(CommitWait::Committed(commit_leaf)) => return Ok((watch, commit_leaf)),
+                Ok(CommitWait::Ended(failure)) => return Err(self.with_restart_hint(failure)),
+                Ok(CommitWait::Rejected(cause) | CommitWait::TimedOut(Some(cause))) => {
+                    (cause.failure(), cause.prospect)
+                }
+                Ok(CommitWait::TimedOut(None)) => (self.no_commit(&watch), Prospect::Waiting),
+                Err(failure) => (failure, Prospect::Over),
+            };
+            watch::withdraw(self.client, self.signer, &watch, &failure.text).await?;
+            self.client.report(Progress::Withdrawn(intent));
+            let has_time = until.since(Monotonic::now()) > pause + BALLOT_TIME;
+            let is_repeatable = prospect == Prospect::Interrupted && has_time;
+            let (Start::Freeze(_, store_version), true) = (&self.plan.start, is_repeatable) else {
+                return Err(self.with_restart_hint(failure));
+            };
+            self.client.report(Progress::ProposingAgain(failure.text));
+            world::sleep(pause).await;
+            pause = PROPOSAL_PAUSE;
+            let digest = self.plan.request_digest;
+            let (request, _) = self.client.request(self.signer, None, digest).await?;
+            intent = self.freeze(&request, *store_version).await?;
+        }
+    }
+
+    /// How long to wait for COMMIT. Without `--wait`, persons have as long as the intent lives.
+    fn wait(&self, watch: &Watch<'_>) -> Duration {
+        let default = match watch.is_for_persons() {
+            // The journal shows the expiry first, unless the nodes are down.
+            true => watch.lifetime() + WAIT,
+            false => WAIT,
+        };
+        self.plan.wait.unwrap_or(default)
+    }
+
+    /// Starts to follow the intent. Retries while the nodes are down.
+    async fn follow(&self, intent: IntentDigest, started: Monotonic) -> Result<Watch<'a>, Failure> {
+        loop {
+            // Earlier slow answers must not end a command that has already frozen an intent.
+            self.client.restart_deadline();
+            let failure = match Watch::new(self.client, intent).await {
+                Ok(watch) => return Ok(watch),
+                Err(failure) => failure,
+            };
+            let has_time = started.elapsed() < self.plan.wait.unwrap_or(WAIT);
+            if failure.code != ExitCode::Unavailable || !has_time {
+                return Err(still_frozen(intent, &failure));
+            }
+            world::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Waits for the commit marker. Meanwhile, sends the receipts again and again.
+    async fn await_commit(
+        &self,
+        watch: &mut Watch<'_>,
+        until: Monotonic,
+    ) -> Result<CommitWait, Failure> {
+        if watch.is_for_persons() && self.plan.wait.is_none() {
+            self.client
+                .report(Progress::WaitingForPersons(watch.expires_at()));
+        }
+        let receipts = receipts(&self.plan.evidence, watch.intent());
+        if let Some(receipts) = &receipts {
+            send_receipts(self.client, receipts.clone()).await?;
+        }
+        tokio::select! {
+            biased;
+            wait = watch.await_commit(until) => wait,
+            never = resend_receipts(self.client, receipts.as_ref()) => match never {},
+        }
+    }
+
+    /// The failure if the time is up, and nothing is known to be in the way.
+    fn no_commit(&self, watch: &Watch<'_>) -> Failure {
+        if watch.has_expired() && matches!(self.plan.start, Start::Resume(_)) {
+            return refused(Refusal::Expired).hint("run redlatch land again");
+        }
+        let (text, hint) = match watch.is_for_persons() {
+            true => (
+                "no COMMIT in time: too few persons have approved".to_owned(),
+                "run this command again when persons can decide; they have as long as --wait, or else one hour",
+            ),
+            false => (
+                format!("no COMMIT within {} s", self.wait(watch).as_secs()),
+                "check with redlatch status that a majority of the nodes and the verifiers run, then run this \
+                 command again",
+            ),
+        };
+        Failure::new(ExitCode::Unavailable, format!("unavailable: {text}")).hint(hint)
+    }
+
+    /// A command that continues an intent cannot be repeated as it is, once that intent has ended.
+    fn with_restart_hint(&self, failure: Failure) -> Failure {
+        if matches!(self.plan.start, Start::Freeze(..)) {
+            return failure;
+        }
+        let restart = "leave out --intent and --event-id, because this intent has ended";
+        let hint = match &failure.hint {
+            Some(hint) => format!("{}; {restart}", hint.trim_end_matches('.')),
+            None => restart.to_owned(),
+        };
+        failure.hint(hint)
+    }
+
+    async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {
+        let (client, signer, plan) = (self.client, self.signer, self.plan);
+        let payload = ActionPayload::Land(plan.land.clone());
+        let executor = plan.executor.cloned();
+        let now = client.signed_status().await?.record().state_time;
+        let mut proposal = intent::proposal(signer, self.in_force, payload, executor, now)?;
+        proposal.expected_store_version = store_version;
+        proposal.mission_id_optional = plan.mission.map(MissionNumber::id);
+        proposal.evidence = plan.evidence.iter().map(|it| it.digest).collect();
+        proposal.evidence.sort();
+        proposal.evidence.dedup();
+        let variant = variant(self.in_force, &proposal);
+        let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
+        let has_grant = proposal.applicable_grant_id.is_some();
+        if variant == Some(AuthorityVariant::Policy) && has_grant && lacks_receipts {
+            return Err(Cause::over(Refusal::InsufficientQuorum, RECEIPTS_MISSING).failure());
+        }
+        let lifetime_ms = lifetime_ms(variant, plan.wait, proposal.effect_deadline_ms);
+        let submitted = client
+            .submit_stamped(signer, request, COMMAND_TTL_MS, |stamp| {
+                // State time lags while the journal is idle. That must not shorten the lifetime.
+                let start = stamp.state_time.max(world::now_unix_ms());
+                let latest = stamp.state_time.saturating_add(INTENT_TTL_MS_MAX);
+                proposal.expires_at = start.saturating_add(lifetime_ms).min(latest);
+                signer.freeze(stamp, request, &proposal)
+            })
+            .await?;
+        let explain = |refusal| freeze_failure(refusal, plan.mission.is_some(), has_grant);
+        accepted_intent(submitted, explain)
+    }
+}
+
+/// Who decides the proposal. `None` if the journal refuses it.
+fn variant(in_force: &InForce, proposal: &ProposalV1) -> Option<AuthorityVariant> {
+    let (mode, payload) = (in_force.epoch.active_mode, &proposal.payload);
+    let clauses = &in_force.constitution.policy_clauses;
+    let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
+    Some(match proposal.applicable_grant_id {
+        Some(_) => action.variant,
+        None => action.without_grant(payload.class()).variant,
+    })
+}
+
+/// How long the intent lives. Persons read its expiry as their deadline, so their intent ends with the wait.
+fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect_ms: u64) -> u64 {
+    let lifetime = match variant {
+        Some(AuthorityVariant::Human) => wait.unwrap_or(REVIEW_TIME).max(Duration::from_secs(1)),
+        _ => wait.unwrap_or(WAIT) + Duration::from_millis(effect_ms),
+    };
+    u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The failure for a refused freeze, with a hint that fits a landing.
+fn freeze_failure(refusal: Refusal, for_mission: bool, has_grant: bool) -> Failure {
+    let hint = match refusal {
+        Refusal::StaleHead => return Cause::over(refusal, BRANCH_MOVED).failure(),
+        Refusal::Unauthorized if !has_grant => {
+            "no grant reaches this landing: in this mode it needs tier A3, and a reset lowers grants to tier A0; see \
+             redlatch governance, and let persons raise it with redlatch propose grant promote"
+        }
+        Refusal::Unauthorized if for_mission => {
+            "only the mission's agent lands for it (redlatch mission show), through a gate of this repository"
+        }
+        Refusal::Unauthorized | Refusal::SelfAuthorization => {
+            "--executor must name a gate of this repository: see redlatch governance"
+        }
+        Refusal::UnknownMission if !for_mission => {
+            "only missions land on this branch: add --mission, with a mission from redlatch mission list"
+        }
+        Refusal::ResourceReserved => {
+            "an earlier landing of the mission is not finished: find it with redlatch intent list"
+        }
+        Refusal::WrongState | Refusal::StaleScope | Refusal::MissionBlocked if for_mission => {
+            "redlatch mission next says what the mission waits for"
+        }
+        Refusal::LimitExceeded => {
+            "too many intents are open: see redlatch intent list, and end yours with redlatch intent withdraw"
+        }
+        _ => refusal.hint(),
+    };
+    refused(refusal).hint(hint)
+}
+
+/// The intent that a FreezeIntent command has frozen.
+pub(super) fn accepted_intent(
+    submitted: Submitted,
+    explain: impl FnOnce(Refusal) -> Failure,
+) -> Result<IntentDigest, Failure> {
+    match submitted.accepted().map_err(explain)? {
+        Accepted::Frozen(digest) => Ok(digest),
+        other => Err(unexpected_answer(&other)),
+    }
+}
+
+/// The gate receipts, which a policy may require. Verifiers fetch their evidence from the gate instead.
+fn receipts(evidence: &[Evidence], intent: IntentDigest) -> Option<Support> {
+    let receipts = evidence.iter().filter_map(|it| it.receipt.clone());
+    let receipts: Vec<Vec<u8>> = receipts.collect();
+    (!receipts.is_empty()).then(|| {
+        Support::Receipts(v1::GateReceipts {
+            intent_digest: intent.0.0.to_vec(),
+            receipts,
+        })
+    })
+}
+
+/// Sends the receipts to the leader, in case a policy decides. A missing answer is no error, because they are sent
+/// again later.
+///
+/// # Errors
+/// [`Failure`] if the leader refuses the receipts.
+async fn send_receipts(client: &Client, receipts: Support) -> Result<(), Failure> {
+    let answer = client.ask(async |left| {
+        client
+            .nodes
+            .support(receipts, left.min(RECEIPTS_RESEND_INTERVAL))
+            .await
+    });
+    let Ok(answer) = answer.await else {
+        return Ok(());
+    };
+    // A decided intent is also an unknown one here. So a decision before the receipts does not withdraw it.
+    let expected = [
+        Refusal::WrongVariant.code(),
+        Refusal::UnknownIntent.code(),
+        "",
+    ];
+    match expected.contains(&answer.refusal.as_str()) {
+        true => Ok(()),
+        false => Err(watch::failure_of_code(&answer.refusal)),
+    }
+}
+
+/// Sends the receipts again until COMMIT. A leader keeps them only in memory, so a new leader does not have them.
+async fn resend_receipts(client: &Client, receipts: Option<&Support>) -> Infallible {
+    let Some(receipts) = receipts else {
+        return std::future::pending().await;
+    };
+    loop {
+        world::sleep(RECEIPTS_RESEND_INTERVAL).await;
+        // The leader refuses them once a decision exists. The journal then shows the outcome.
+        let _ = client
+            .nodes
+            .support(receipts.clone(), RECEIPTS_RESEND_INTERVAL)
+            .await;
+    }
+}
+
+/// The failure of a command that cannot follow its frozen intent.
+fn still_frozen(intent: IntentDigest, failure: &Failure) -> Failure {
+    let text = format!(
+        "indeterminate: intent {intent} is frozen and may still commit: {}",
+        failure.text
+    );
+    Failure::new(ExitCode::Indeterminate, text).hint(resume_hint(intent))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use redlatch_types::Digest;
+
+    use super::*;
+
+    #[test]
+    fn an_intent_for_persons_lives_as_long_as_the_command_waits() {
+        let (human, minute) = (Some(AuthorityVariant::Human), Duration::from_secs(60));
+        assert_eq!(lifetime_ms(human, Some(minute), 5), 60_000);
+        assert_eq!(lifetime_ms(human, None, 5), 3_600_000);
+    }
+
+    #[test]
+    fn a_refused_freeze_names_the_option_or_command_that_helps() {
+        for (refusal, for_mission, has_grant, part) in [
+            (Refusal::UnknownMission, false, true, "--mission"),
+            (Refusal::Unauthorized, false, false, "grant promote"),
+            (Refusal::Unauthorized, true, true, "mission's agent"),
+            (Refusal::Unauthorized, false, true, "--executor"),
+            (Refusal::LimitExceeded, false, true, "intent withdraw"),
+            (Refusal::StaleHead, false, true, "rebase"),
+        ] {
+            let text = freeze_failure(refusal, for_mission, has_grant).to_string();
+            assert!(
+                text.contains(refusal.code()) && text.contains(part),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn names_the_frozen_intent_in_every_failure_to_follow_it() {
+        let intent = IntentDigest(Digest::ZERO);
+        for code in [ExitCode::Unavailable, ExitCode::Refused, ExitCode::Error] {
+            let failure = still_frozen(intent, &Failure::new(code, "no answer"));
+            assert_eq!(failure.code, ExitCode::Indeterminate);
+            assert!(failure.text.contains(&intent.to_string()), "{failure}");
+        }
+    }
+
+    /// After the freeze, an unreadable file would leave the intent frozen.
+    #[test]
+    fn sends_the_receipts_without_reading_their_files_again() {
+        let evidence = |receipt: Option<&[u8]>| Evidence {
+            file: PathBuf::from("/dev/null/deleted"),
+            digest: Digest::ZERO,
+            receipt: receipt.map(<[u8]>::to_vec),
+        };
+        let intent = IntentDigest(Digest::ZERO);
+        let sent = receipts(&[evidence(Some(b"receipt")), evidence(None)], intent);
+        let expected = v1::GateReceipts {
+            intent_digest: vec![0; 32],
+            receipts: vec![b"receipt".to_vec()],
+        };
+        assert_eq!(sent, Some(Support::Receipts(expected)));
+        assert_eq!(receipts(&[evidence(None)], intent), None);
+    }
+}

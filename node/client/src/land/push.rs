@@ -1,0 +1,328 @@
+//! Pushes to a gated repository, and reads the gate's answer from git's output.
+
+use std::path::Path;
+
+use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
+use redlatch_link::exit::ExitCode;
+use redlatch_types::records::CandidatePushV1;
+use redlatch_types::{Bytes, Envelope, IntentDigest, Name};
+
+use crate::escape;
+use crate::failure::Failure;
+use crate::git::{self, Git, GitError, ObjectFormat, ObjectId, Obstacle};
+
+/// The ref under which the gate accepts a commit as candidate.
+pub(super) fn candidate_reference(commit: &ObjectId) -> String {
+    format!("{CANDIDATES}{commit}")
+}
+
+/// The record that a subject signs for each object that it pushes.
+pub(super) fn statement(repository: &Name, object: &ObjectId) -> CandidatePushV1 {
+    CandidatePushV1 {
+        repository: repository.clone(),
+        object: Bytes(object.bytes().to_vec()),
+    }
+}
+
+/// The object that a ref of the remote repository points to.
+pub(super) fn remote_head(
+    git: &Git,
+    remote: &str,
+    reference: &str,
+    format: ObjectFormat,
+) -> Result<Option<ObjectId>, Failure> {
+    let listed = git
+        .for_remote()
+        .run(&["ls-remote", "--end-of-options", remote, reference])
+        .map_err(unreachable)?;
+    let text = String::from_utf8_lossy(&listed);
+    let exact = text
+        .lines()
+        .filter_map(|line| line.split_once('\t'))
+        .find(|(_, name)| *name == reference);
+    Ok(exact.and_then(|(id, _)| ObjectId::parse(id, format)))
+}
+
+/// Nothing was sent yet. So a failure without a better explanation counts as temporary.
+fn unreachable(error: GitError) -> Failure {
+    match error {
+        GitError::Failed { stderr, .. } => GitError::Unreached {
+            obstacle: Obstacle::Silence,
+            reason: stderr,
+        }
+        .into(),
+        GitError::Unreached {
+            obstacle: Obstacle::NoRepository,
+            ..
+        } => Failure::from(error).hint("check --repo; a relative path starts at --source"),
+        other => other.into(),
+    }
+}
+
+/// Stores a file as a blob in the source repository.
+pub(super) fn store(git: &Git, file: &Path) -> Result<ObjectId, Failure> {
+    let file = file.canonicalize().map_err(|error| {
+        Failure::new(
+            ExitCode::Error,
+            format!("cannot read {}: {error}", file.display()),
+        )
+    })?;
+    let format = git.format()?;
+    let path = file.to_string_lossy().into_owned();
+    let id = git.line(&["hash-object", "-w", "--no-filters", "--", &path])?;
+    ObjectId::parse(&id, format).ok_or_else(|| GitError::Unreadable("hash-object").into())
+}
+
+/// Creates a ref unless it exists. These refs never move, so an existing one is already correct.
+pub(super) fn create_ref_once(
+    git: &Git,
+    remote: &str,
+    object: &ObjectId,
+    reference: &str,
+    sign: impl FnOnce(&ObjectId) -> Envelope,
+    format: ObjectFormat,
+) -> Result<(), Failure> {
+    if remote_head(git, remote, reference, format)?.as_ref() == Some(object) {
+        return Ok(());
+    }
+    let option = candidate_option(&sign(object));
+    let pushed = push(git, remote, &option, object, reference);
+    // Another client may have created the ref in the meantime.
+    match pushed {
+        Err(_) if remote_head(git, remote, reference, format)?.as_ref() == Some(object) => Ok(()),
+        other => other,
+    }
+}
+
+/// Moves the branch, naming the committed intent that allows it.
+pub(super) fn landing(
+    git: &Git,
+    remote: &str,
+    commit: &ObjectId,
+    reference: &str,
+    intent: IntentDigest,
+) -> Result<(), Failure> {
+    push(
+        git,
+        remote,
+        &format!("{INTENT_OPTION}{intent}"),
+        commit,
+        reference,
+    )
+}
+
+fn push(
+    git: &Git,
+    remote: &str,
+    option: &str,
+    object: &ObjectId,
+    reference: &str,
+) -> Result<(), Failure> {
+    let spec = format!("{object}:{reference}");
+    let pushed = git.for_remote().output(&[
+        "-c",
+        "push.followTags=false",
+        "push",
+        "--porcelain",
+        "--no-verify",
+        "--no-signed",
+        "--recurse-submodules=no",
+        "-o",
+        option,
+        "--end-of-options",
+        remote,
+        &spec,
+    ])?;
+    if pushed.status.success() {
+        return Ok(());
+    }
+    let refs = String::from_utf8_lossy(&pushed.stdout);
+    let refused = refs.lines().filter(|line| line.starts_with('!'));
+    let messages = String::from_utf8_lossy(&pushed.stderr);
+    let messages: Vec<&str> = messages.lines().chain(refused).collect();
+    let messages = messages.join("\n");
+    let failure = push_failure(&messages, reference);
+    Err(
+        match lacks_history(&messages).then(|| git.completing_command()) {
+            Some(Some(command)) => failure.hint(format!(
+                "the source repository lacks a part of its history: run {command} in it"
+            )),
+            _ => failure,
+        },
+    )
+}
+
+/// Whether the push failed because a shallow or partial clone lacks objects.
+fn lacks_history(messages: &str) -> bool {
+    [
+        "shallow update not allowed",
+        "from promisor remote",
+        "eof before pack header",
+    ]
+    .iter()
+    .any(|it| messages.contains(it))
+}
+
+/// Whether the connection ended without an answer about the ref, and without a reason.
+fn is_cut_off(messages: &str) -> bool {
+    let has = |part: &str| messages.contains(part);
+    let has_reason = has("[remote rejected]") || has("remote: fatal") || lacks_history(messages);
+    !has_reason && (has("hung up unexpectedly") || has("unexpected disconnect"))
+}
+
+/// Turns the gate's lines, or else git's, into a failure.
+fn push_failure(messages: &str, reference: &str) -> Failure {
+    // Some of git's own lines also begin with `error: ` (`error: failed to push some refs`), so read only `remote:`
+    // lines.
+    let hook_lines = messages
+        .lines()
+        .filter_map(|line| line.strip_prefix("remote:"));
+    let hook_lines: Vec<String> = hook_lines.map(|line| escape::line(line.trim())).collect();
+    let after = |mark: &'static str| {
+        let lines = hook_lines.iter();
+        lines.filter_map(move |line| line.strip_prefix(mark))
+    };
+    let kinds = [
+        ("refused ", ExitCode::Refused),
+        ("unavailable ", ExitCode::Unavailable),
+        ("indeterminate ", ExitCode::Indeterminate),
+        ("failed ", ExitCode::Error),
+    ];
+    for line in after("error: ") {
+        for (kind, code) in kinds {
+            if let Some(rest) = line.strip_prefix(kind) {
+                let word = rest.split([':', ' ']).next();
+                let failure = Failure {
+                    refusal: word
+                        .and_then(|it| it.parse().ok())
+                        .filter(|_| code == ExitCode::Refused),
+                    ..Failure::new(code, format!("the gate of {reference}: {line}"))
+                };
+                return match after("hint: ").next() {
+                    Some(hint) => failure.hint(hint),
+                    None => failure,
+                };
+            }
+        }
+    }
+    let has_line = |part| git::lines(messages).any(|line| line.contains(part));
+    if has_line("does not support push options") {
+        let text = "the repository accepts no push options: there is no gate in front of it";
+        return Failure::new(ExitCode::Error, text)
+            .hint("on the repository's host, run redlatch gate install --repo PATH --config FILE");
+    }
+    if has_line("[rejected]") || has_line("non-fast-forward") {
+        let text = format!(
+            "refused: stale_head: {reference} moved, or the commit is not based on its head"
+        );
+        return Failure::new(ExitCode::Refused, text)
+            .hint("rebase on the current head, then run redlatch land again");
+    }
+    let reason = git::reason(messages);
+    // An answer about the ref shows that git did reach the repository.
+    let obstacle = git::obstacle(messages).filter(|_| !has_line("[remote rejected]"));
+    match obstacle {
+        Some(obstacle) => GitError::Unreached { obstacle, reason }.into(),
+        None if is_cut_off(messages) => {
+            let text = format!("indeterminate: the push of {reference} was cut off: {reason}");
+            Failure::new(ExitCode::Indeterminate, text).hint("run this command again")
+        }
+        None => {
+            let text = format!("git push of {reference} failed: {reason}");
+            Failure::new(ExitCode::Error, text)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_the_exit_code_of_the_gate() {
+        let messages = "remote: error: refused red_latched: A RED is latched.        \n\
+                    remote:  hint: See status.        \nTo /srv/repo.git\n ! [remote rejected] main\n";
+        let failure = push_failure(messages, "refs/heads/main");
+        assert_eq!(failure.code, ExitCode::Refused);
+        assert!(
+            failure.text.contains("refused red_latched: A RED"),
+            "{}",
+            failure.text
+        );
+        assert_eq!(failure.hint.as_deref(), Some("See status."));
+        let cases = [
+            (
+                "remote: error: unavailable no node\n",
+                ExitCode::Unavailable,
+            ),
+            (
+                "remote: error: indeterminate cut off\n",
+                ExitCode::Indeterminate,
+            ),
+            ("remote: error: failed git is missing\n", ExitCode::Error),
+            (
+                "!\tx:refs/heads/main\t[rejected] (fetch first)\n",
+                ExitCode::Refused,
+            ),
+            ("fatal: bad tree object\n", ExitCode::Error),
+            (GONE, ExitCode::Usage),
+            (
+                "fatal: the remote end hung up unexpectedly\n",
+                ExitCode::Indeterminate,
+            ),
+            (DENIED, ExitCode::Refused),
+            (
+                "remote: fatal: cannot exec 'a': Permission denied\n!\tx:y\t[remote rejected] (hook)\n",
+                ExitCode::Error,
+            ),
+            (
+                "fatal: the receiving end does not support push options\n",
+                ExitCode::Error,
+            ),
+        ];
+        for (messages, code) in cases {
+            assert_eq!(
+                push_failure(messages, "refs/heads/main").code,
+                code,
+                "{messages}"
+            );
+        }
+    }
+
+    /// As git 2.47 prints it.
+    const GONE: &str = "fatal: '/srv/repo.git' does not appear to be a git repository\n\
+        fatal: Could not read from remote repository.\n\n\
+        Please make sure you have the correct access rights\nand the repository exists.\n";
+
+    /// As OpenSSH and git 2.47 print it.
+    const DENIED: &str = "git@host: Permission denied (publickey).\r\n\
+        fatal: Could not read from remote repository.\n";
+
+    #[test]
+    fn shows_every_reason_without_control_characters() {
+        let shallow = "error: failed to push some refs to '/srv/repo.git'\n\
+            !\t1:refs/heads/main\t[remote rejected] (shallow update not allowed)\n";
+        let failure = push_failure(shallow, "refs/heads/main");
+        assert_eq!(
+            failure.text,
+            "git push of refs/heads/main failed: [remote rejected] (shallow update not allowed)"
+        );
+        assert!(lacks_history(shallow) && !lacks_history(GONE));
+        let failure = push_failure(GONE, "refs/heads/main");
+        assert!(
+            failure
+                .text
+                .ends_with("does not appear to be a git repository"),
+            "{}",
+            failure.text
+        );
+        let colours = push_failure(
+            "remote: error: refused held: \u{1b}[2K\nremote: hint: \u{1b}c\n",
+            "a",
+        );
+        assert_eq!(
+            colours.to_string(),
+            "error: the gate of a: refused held: \\u{1b}[2K\n hint: \\u{1b}c"
+        );
+    }
+}

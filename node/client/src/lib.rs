@@ -1,0 +1,56 @@
+//! `redlatch-client`, everything that a subject does with an organism: land, work on missions, propose, decide, stop,
+//! inspect and back up.
+//!
+//! ```text
+//!   ClientConfig ─▶ Client ─▶ one call: typed request ═ mutual TLS ═▶ nodes, sentinel, actuator, git
+//!                               ├─▶ Progress, while it works
+//!                               └─▶ typed answer, or Failure: refusal, hint, event id
+//! ```
+//!
+//! The calls are methods of [`Client`]. `examples/land.rs` lands a commit.
+//!
+//! The client has no authority of its own. It signs commands with the key of the configured subject. What it returns is
+//! verified here, or marked as unproven.
+//!
+//! This crate must not read a command line or print, and must not depend on RocksDB or openraft.
+
+#![forbid(unsafe_code)]
+
+pub mod answer;
+pub mod approve;
+pub mod attest;
+pub mod authenticator;
+pub mod client;
+pub mod config;
+pub mod deciders;
+pub mod describe;
+pub mod effect;
+pub mod environment;
+pub mod escape;
+mod failure;
+mod follow_up;
+pub mod git;
+pub mod governance;
+pub mod in_force;
+pub mod intent;
+pub mod journal;
+pub mod land;
+mod limits;
+pub mod mission;
+mod progress;
+pub mod propose;
+pub mod receipt;
+pub mod red;
+pub mod rosters;
+pub mod snapshot;
+pub mod status;
+pub mod tail;
+pub mod trust_policy;
+
+pub use client::{Client, request};
+pub use config::ClientConfig;
+pub use failure::{Failure, Unsuccessful, refused, unexpected_answer};
+pub use follow_up::{Answered, FollowUp};
+pub use progress::{Progress, Reporter, Step};
+pub use redlatch_link::exit::ExitCode;
+pub use redlatch_types::Refusal;

@@ -1,0 +1,114 @@
+//! What the agent of a mission can do.
+
+use std::path::PathBuf;
+
+use redlatch_types::records::BranchKind;
+use redlatch_types::{MissionNumber, Name, SubjectId};
+
+use super::brief::ContractOptions;
+use crate::client::request::Content;
+
+/// An act of the mission's agent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Act {
+    /// Claim that the current step or branch is done.
+    Claim(Claim),
+    /// Report something that the work did not foresee.
+    Branch(Box<Branch>),
+    /// Work on this open branch now.
+    Enter(u64),
+    /// Leave this open branch to a later mission.
+    Park(u64),
+    /// Reserve an amount for a purpose, before a paid action.
+    Spend(u64, String),
+    /// Give the work to another agent. The position stays.
+    Assign(SubjectId),
+    /// Complete the mission, with notes for later missions.
+    Complete(Vec<String>),
+    /// Cancel a mission that persons have not confirmed yet.
+    CancelDraft,
+}
+
+/// What the verifier of the current contract will find.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Claim {
+    /// The commit on which the command passes, or to which the ref points: its full id, or a name such as HEAD in the
+    /// current folder.
+    pub commit: Option<String>,
+    /// A copy of everything that the runner will read. Without it, the claim is only about the expected line.
+    pub file: Option<PathBuf>,
+    /// The runner will find that the target does not exist.
+    pub absent: bool,
+    /// Explanation, for people.
+    pub note: String,
+    /// Repositories, hosts and exporters that were used. The place of the step always counts.
+    pub used: Vec<String>,
+}
+
+/// Something that the work did not foresee.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Branch {
+    /// Short name of the cause. An open branch with the same cause is joined.
+    pub cause: Name,
+    /// What it is about.
+    pub kind: BranchKind,
+    /// The work goes on meanwhile.
+    pub parallel: bool,
+    /// How much to add to the budget. Only for the kind spending.
+    pub amount: u64,
+    /// What ends the branch.
+    pub contract: ContractOptions,
+}
+
+impl Act {
+    /// The word for what the agent has done.
+    pub(super) fn result(&self) -> &'static str {
+        match self {
+            Act::Claim(_) => "claimed",
+            Act::Branch(_) => "branched",
+            Act::Enter(_) => "entered",
+            Act::Park(_) => "parked",
+            Act::Spend(..) => "reserved",
+            Act::Assign(_) => "assigned",
+            Act::Complete(_) => "completed",
+            Act::CancelDraft => "cancelled",
+        }
+    }
+
+    /// What the act asks for.
+    pub fn content(&self, mission: MissionNumber) -> Content {
+        let of = |command| Content::of(command).text("mission", mission.id());
+        match self {
+            Act::Claim(it) => of("mission claim")
+                .texts("commit", &it.commit)
+                .files("file", &it.file)
+                .unless("absent", it.absent, "false")
+                .unless("note", &it.note, "")
+                .texts("used", &it.used),
+            Act::Branch(it) => of("mission branch")
+                .text("cause", &it.cause)
+                .unless("kind", it.kind, "issue")
+                .unless("parallel", it.parallel, "false")
+                .unless("amount", it.amount, "0")
+                .texts("command", &it.contract.command)
+                .texts("land", &it.contract.land)
+                .texts("read", &it.contract.read)
+                .texts("judge", &it.contract.judge)
+                .texts("claim", &it.contract.claim)
+                .texts("expected", &it.contract.expected)
+                .texts("place", &it.contract.place)
+                .texts("verifiers", &it.contract.verifiers),
+            Act::Enter(branch) => of("mission resolve").text("branch", branch),
+            Act::Park(branch) => of("mission resolve")
+                .text("branch", branch)
+                .text("park", true),
+            Act::Spend(amount, purpose) => of("mission spend")
+                .text("amount", amount)
+                .text("purpose", purpose),
+            Act::Assign(agent) => of("mission assign").text("agent", agent),
+            Act::Complete(notes) => of("mission close").texts("notes", notes),
+            Act::CancelDraft => of("mission close").text("draft", true),
+        }
+    }
+}

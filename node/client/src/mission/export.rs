@@ -1,0 +1,108 @@
+//! Writes a record for people about each mission that has ended.
+//!
+//! ```text
+//!   journal: ends 1, 2, … ─▶ proven events ─▶ m7.md, missions.jsonl ─▶ operator confirms the number of records
+//! ```
+//!
+//! Missions count in the order of their ends. So the folder needs only a number to continue, and the journal needs only
+//! a number to know which missions have a record.
+
+mod folder;
+mod markdown;
+
+use std::path::Path;
+
+use redlatch_types::event::Accepted;
+use redlatch_types::records::{ActorKind, MissionActV1};
+use redlatch_types::{MissionNumber, Refusal};
+
+use super::Attempt;
+use super::facts::{brief_in, fetch_ended, fetch_live};
+use super::show::report;
+use crate::answer::{self, ExportedMissions, MissionReport};
+use crate::client::request::Request;
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, refused, unexpected_answer};
+use folder::RecordFolder;
+
+impl Client {
+    /// Writes the records that a folder lacks: a Markdown file for each mission, and a line in missions.jsonl.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node proves the events, or if the folder has the records of another journal.
+    pub async fn export_missions(&self, out: &Path) -> Result<ExportedMissions, Failure> {
+        let client = &self.for_call().await?;
+        let (signer, _) = client.signer().await?;
+        let ended = fetch_live(client, None).await?.ended;
+        let mut folder = RecordFolder::open(out, &client.journal(), ended, client.reporter())?;
+        let mut missions = Vec::new();
+        for end_number in folder.records() + 1..=ended {
+            client.restart_deadline();
+            let record = fetch_record(client, end_number).await?;
+            folder.add(
+                &record.mission,
+                &markdown::text(&record),
+                &answer::json(&record),
+            )?;
+            missions.push(record.mission);
+        }
+        client.restart_deadline();
+        let records = folder.records();
+        Ok(ExportedMissions {
+            folder: out.display().to_string(),
+            missions,
+            records: records.into(),
+            confirmed: confirm(client, signer, records).await?.into(),
+        })
+    }
+}
+
+/// The record of the mission that ended as this number.
+async fn fetch_record(client: &Client, end_number: u64) -> Result<MissionReport, Failure> {
+    let events = fetch_ended(client, end_number).await?;
+    let first = events
+        .first()
+        .ok_or_else(|| refused(Refusal::UnknownMission))?;
+    let brief = brief_in(first)?;
+    let rules = client.in_force().await?;
+    Ok(report(
+        first.mission,
+        &brief,
+        &events,
+        None,
+        end_number,
+        &rules,
+    ))
+}
+
+/// Tells the journal that this many missions have a record, unless it knows that. Returns the number that it knows.
+async fn confirm(client: &Client, signer: Signer, records: u64) -> Result<u64, Failure> {
+    let is_operator = signer.subject.actor_kind == ActorKind::Operator;
+    let attempt = Attempt {
+        client,
+        signer,
+        request: Request::unrepeatable(),
+        first: None,
+    };
+    loop {
+        let recorded = fetch_live(client, None).await?.recorded;
+        if recorded >= records {
+            return Ok(recorded);
+        }
+        if !is_operator {
+            client.reporter().notice(
+                "an operator must run this command too: until then the records count as pending",
+            );
+            return Ok(recorded);
+        }
+        let act = |_| MissionActV1::Record(records);
+        let submitted = attempt.send(&attempt.request, MissionNumber(0), recorded, act);
+        match submitted.await?.accepted() {
+            Ok(Accepted::MissionsRecorded(count)) => return Ok(count),
+            Ok(other) => return Err(unexpected_answer(&other)),
+            // Another export has confirmed more records meanwhile.
+            Err(Refusal::StaleHead) => {}
+            Err(refusal) => return Err(refused(refusal)),
+        }
+    }
+}

@@ -1,0 +1,418 @@
+//! What is known about a mission: its state as one node shows it, and its texts from the journal.
+//!
+//! ```text
+//!   nodes:   state of the live mission: position, digests, branches, budget ─┐
+//!   journal: events 1, 2, … with the signed commands, which have the texts ──┴─ same digests? ─▶ MissionFacts
+//! ```
+//!
+//! A receipt proves the brief. The other texts must have the digests in the state. A person's answer signs these
+//! digests, so the journal refuses it if the person has seen other texts.
+
+use std::slice;
+
+use futures::future::join_all;
+use redlatch_journal::IndexKey;
+use redlatch_journal::mission::Mission;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    BranchKind, BriefV1, ClaimV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis,
+    MissionChange, MissionCommandV1, MissionEventV1, MissionReadingV1, ReadbackV1, ReadinessV1,
+    RunnerEvidence,
+};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Canonical, Digest, MissionNumber, NotCanonical};
+
+use super::{COMMIT_NOTE, commit_value, hints};
+use crate::client::Client;
+use crate::failure::Failure;
+
+/// How many events are read at the same time. One after the other would take too long for a mission with thousands.
+const EVENTS_PER_READ: usize = 32;
+
+/// A live mission.
+pub struct MissionFacts {
+    /// The number of the mission.
+    pub number: MissionNumber,
+    /// What the mission waits for.
+    pub summary: v1::LiveMission,
+    /// Position, digests, branches and budget.
+    pub state: Mission,
+    /// The proven brief.
+    pub brief: BriefV1,
+    /// All events, in their order.
+    pub events: Vec<MissionEventV1>,
+}
+
+/// The live missions, or only this one, and how many missions have ended.
+///
+/// # Errors
+/// [`Failure`] if no node answers.
+pub(super) async fn fetch_live(
+    client: &Client,
+    one: Option<MissionNumber>,
+) -> Result<v1::MissionsResponse, Failure> {
+    let listed = client.ask(async |left| client.nodes.missions(one, left).await);
+    Ok(listed.await?)
+}
+
+/// The first listed mission, with its state. `None` if none is listed.
+///
+/// # Errors
+/// [`Failure`] if this build cannot read the state.
+pub(super) fn first_state(
+    listed: v1::MissionsResponse,
+) -> Result<Option<(v1::LiveMission, Mission)>, Failure> {
+    let Some(summary) = listed.missions.into_iter().next() else {
+        return Ok(None);
+    };
+    let state = Mission::from_canonical(&summary.state).map_err(|fault| unreadable(&fault))?;
+    Ok(Some((summary, state)))
+}
+
+/// The state of a live mission, without its texts. `None` if the mission does not exist or has ended.
+///
+/// # Errors
+/// [`Failure`] if no node answers.
+pub async fn fetch_state(
+    client: &Client,
+    number: MissionNumber,
+) -> Result<Option<(v1::LiveMission, Mission)>, Failure> {
+    first_state(fetch_live(client, Some(number)).await?)
+}
+
+/// The state of a mission that must be live, without its texts.
+///
+/// # Errors
+/// [`Failure`] if no node answers, or if the mission does not exist or has ended.
+pub(super) async fn fetch_live_state(
+    client: &Client,
+    number: MissionNumber,
+) -> Result<(v1::LiveMission, Mission), Failure> {
+    let listed = fetch_live(client, Some(number)).await?;
+    let last = MissionNumber(listed.last);
+    first_state(listed)?.ok_or_else(|| hints::not_live(number, last))
+}
+
+/// Number of the last event of a live mission.
+///
+/// # Errors
+/// [`Failure`] if no node answers, or if the mission does not exist or has ended.
+pub(crate) async fn fetch_head(client: &Client, number: MissionNumber) -> Result<u64, Failure> {
+    let (summary, _) = fetch_live_state(client, number).await?;
+    Ok(summary.head)
+}
+
+impl MissionFacts {
+    /// Fetches state and texts of a live mission.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers, if the mission is not live, or if the texts do not match the state.
+    pub async fn fetch(client: &Client, number: MissionNumber) -> Result<MissionFacts, Failure> {
+        let (summary, state) = fetch_live_state(client, number).await?;
+        let events = fetch_events(client, number).await?;
+        if events.last().is_none_or(|it| it.head < state.head) {
+            let text = "a node does not have all events of the mission yet";
+            return Err(Failure::new(ExitCode::Unavailable, text).hint("run the command again"));
+        }
+        let brief = fetch_brief(client, number).await?;
+        if brief.digest() != state.scope.scope_digest {
+            return Err(other_text("brief"));
+        }
+        Ok(MissionFacts {
+            number,
+            summary,
+            state,
+            brief,
+            events,
+        })
+    }
+
+    /// The contract of the current position. `None` if there is none, or if the journal itself opened the branch.
+    ///
+    /// # Errors
+    /// [`Failure`] if the text does not have the digest in the state.
+    pub fn contract(&self) -> Result<Option<ContractV1>, Failure> {
+        let Some(frozen) = self.state.current_contract() else {
+            return Ok(None);
+        };
+        let branch = self.state.path.last().and_then(|it| it.branch);
+        let opened = branch.and_then(|it| self.state.branches.get(&it));
+        let is_by_journal = opened.is_some_and(|it| it.kind == BranchKind::Undone);
+        let contract = match branch {
+            Some(branch) => branch_contract(&self.events, branch),
+            None => self
+                .state
+                .current_step()
+                .and_then(|step| self.brief.steps.get(step).cloned()),
+        };
+        match contract {
+            Some(contract) if contract.digest() != frozen.digest => Err(other_text("contract")),
+            None if !is_by_journal => Err(other_text("contract")),
+            contract => Ok(contract),
+        }
+    }
+
+    /// The contract of the current position, for a runner that carries it out. Otherwise one node alone could make the
+    /// runner execute any command.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node proves the contract, or if it does not have the digest in the state.
+    pub(crate) async fn proven_contract(
+        &self,
+        client: &Client,
+    ) -> Result<Option<ContractV1>, Failure> {
+        let contract = self.contract()?;
+        // The brief with the contracts of all steps is proven already.
+        let Some(branch) = self.state.path.last().and_then(|it| it.branch) else {
+            return Ok(contract);
+        };
+        let opened = self.events.iter().find(|it| opens(it, branch));
+        let head = opened.ok_or_else(|| other_text("branch"))?.head;
+        let at = At::IndexKey(IndexKey::Mission(self.number, head).to_bytes());
+        let (event, _) = client.proven(at).await?;
+        let event = of_mission(event, self.number, head)?;
+        match branch_contract(slice::from_ref(&event), branch) == contract {
+            true => Ok(contract),
+            false => Err(other_text("contract")),
+        }
+    }
+
+    /// The readiness record that persons confirm.
+    ///
+    /// # Errors
+    /// [`Failure`] if the text does not have the digest in the state.
+    pub fn readiness(&self) -> Result<Option<ReadinessV1>, Failure> {
+        let Some(stored) = &self.state.readiness else {
+            return Ok(None);
+        };
+        let last = self.events.iter().rev().find_map(|event| match act(event) {
+            Some(MissionActV1::Ready(readiness)) => Some(readiness),
+            _ => None,
+        });
+        let matches = |it: &ReadinessV1| Digest::of(&it.to_canonical()) == stored.digest;
+        let readiness = last.filter(matches);
+        readiness
+            .map(Some)
+            .ok_or_else(|| other_text("readiness record"))
+    }
+
+    /// What the verifier of a step found, in words. `None` if the step is not proven.
+    ///
+    /// # Errors
+    /// [`Failure`] if no event has the proof with the digest in the state.
+    pub fn found(&self, step: usize) -> Result<Option<String>, Failure> {
+        let Some(proof) = self.state.proofs.get(step).copied().flatten() else {
+            return Ok(None);
+        };
+        let mut latest = self.events.iter().rev();
+        let found = latest.find_map(|event| found(&event.basis, proof));
+        found.map(Some).ok_or_else(|| other_text("proof"))
+    }
+
+    /// The agent's claim about the current contract.
+    pub fn claim(&self) -> Option<ClaimV1> {
+        let value = self.state.path.last()?.claim.as_ref()?.value;
+        let mut latest = self.events.iter().rev();
+        latest.find_map(|event| match act(event) {
+            Some(MissionActV1::Claim(claim)) if claim.value == value => Some(claim),
+            _ => None,
+        })
+    }
+}
+
+/// What the evidence with this digest says. `None` if it is another one.
+fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
+    let (result, at) = match basis {
+        MissionBasis::Reading(reading) => match &reading.evidence {
+            RunnerEvidence::Receipt(it) if it.digest() == proof => {
+                let receipt = GateReceiptV1::from_canonical(&it.body.0).ok()?;
+                let verdict = receipt.verdict_and_findings.verdict.to_string();
+                (verdict, receipt.generated_at_clock)
+            }
+            RunnerEvidence::Readback(it) if it.digest() == proof => {
+                let readback = ReadbackV1::from_canonical(&it.body.0).ok()?;
+                let result = seen(reading).unwrap_or_else(|| readback.result.to_string());
+                (result, readback.read_at_clock)
+            }
+            RunnerEvidence::Receipt(_) | RunnerEvidence::Readback(_) => return None,
+        },
+        MissionBasis::Answer(answer) if answer.assertion.digest() == proof => {
+            return Some("yes, as a person signed".to_owned());
+        }
+        MissionBasis::Answer(_) | MissionBasis::Command(_) | MissionBasis::Journal => return None,
+    };
+    Some(format!("{result}, at {}", rfc3339(at)))
+}
+
+/// What a runner read, and where. `None` for a gate receipt, and for a readback that only repeats the target.
+pub(super) fn seen(reading: &MissionReadingV1) -> Option<String> {
+    let RunnerEvidence::Readback(signed) = &reading.evidence else {
+        return None;
+    };
+    let readback = ReadbackV1::from_canonical(&signed.body.0).ok()?;
+    let (result, source) = (readback.result, readback.resolved_target);
+    (source != reading.contract.target).then(|| format!("{result}, read from {source}"))
+}
+
+/// The commit that a claim is about, if its note begins with it and it has the claimed digest.
+pub(super) fn claimed_commit<'a>(claim: &'a ClaimV1, contract: &ContractV1) -> Option<&'a str> {
+    let named = claim.note.as_str().strip_prefix(COMMIT_NOTE)?;
+    let commit = named.split(':').next()?;
+    let value = commit_value(contract, commit).ok()?;
+    (value == claim.value).then_some(commit)
+}
+
+/// The proven brief of a mission, which may have ended.
+///
+/// # Errors
+/// [`Failure`] if the journal has no such mission, or if no node proves the brief.
+pub(crate) async fn fetch_brief(
+    client: &Client,
+    number: MissionNumber,
+) -> Result<BriefV1, Failure> {
+    let first = IndexKey::Mission(number, 1);
+    let (event, _) = client.proven(At::IndexKey(first.to_bytes())).await?;
+    let event = of_mission(event, number, 1)?;
+    brief_in(&event)
+}
+
+/// The brief in the first event of a mission.
+///
+/// # Errors
+/// [`Failure`] if the event proposes no mission.
+pub(super) fn brief_in(event: &MissionEventV1) -> Result<BriefV1, Failure> {
+    match act(event) {
+        Some(MissionActV1::New(brief)) => Ok(*brief),
+        _ => Err(other_text("first event")),
+    }
+}
+
+/// All events of a mission, unproven. Empty if there is no such mission.
+///
+/// # Errors
+/// [`Failure`] if no node answers.
+pub(crate) async fn fetch_events(
+    client: &Client,
+    number: MissionNumber,
+) -> Result<Vec<MissionEventV1>, Failure> {
+    let mut events = Vec::new();
+    for first in (1..).step_by(EVENTS_PER_READ) {
+        let read = client.ask(async |left| {
+            let heads = (first..).take(EVENTS_PER_READ);
+            let leaves = heads.map(|head| {
+                let at = At::IndexKey(IndexKey::Mission(number, head).to_bytes());
+                client.nodes.leaf(at, left)
+            });
+            join_all(leaves).await
+        });
+        for (leaf, head) in read.await.into_iter().zip(first..) {
+            let leaf = match leaf {
+                Ok((_, leaf)) => leaf,
+                Err(CallError::Absent(_)) => return Ok(events),
+                Err(other) => return Err(other.into()),
+            };
+            let event = Event::from_canonical(&leaf).map_err(|fault| unreadable(&fault))?;
+            events.push(of_mission(event, number, head)?);
+        }
+    }
+    Ok(events)
+}
+
+/// All events of the mission that ended as number `end_number`, each with a valid receipt.
+///
+/// # Errors
+/// [`Failure`] if no node proves them.
+pub(super) async fn fetch_ended(
+    client: &Client,
+    end_number: u64,
+) -> Result<Vec<MissionEventV1>, Failure> {
+    let at = |key: IndexKey| At::IndexKey(key.to_bytes());
+    let (last, _) = client.proven(at(IndexKey::MissionEnd(end_number))).await?;
+    let last = match last {
+        Event::Mission(event) if ends_as(&event, end_number) => *event,
+        other => return Err(unexpected_leaf(&other)),
+    };
+    let mut events = Vec::new();
+    for first in (1..last.head).step_by(EVENTS_PER_READ) {
+        let heads = (first..last.head).take(EVENTS_PER_READ);
+        let receipts = client.ask(async |left| {
+            let keys = heads
+                .clone()
+                .map(|head| IndexKey::Mission(last.mission, head));
+            join_all(keys.map(|key| client.nodes.receipt(at(key), left))).await
+        });
+        for (receipt, head) in receipts.await.into_iter().zip(heads) {
+            let (event, _) = client.verified(&receipt?)?;
+            events.push(of_mission(event, last.mission, head)?);
+        }
+    }
+    events.push(last);
+    Ok(events)
+}
+
+fn ends_as(event: &MissionEventV1, end_number: u64) -> bool {
+    matches!(&event.change, MissionChange::Closed(packet) if packet.end_number == end_number)
+}
+
+fn of_mission(event: Event, number: MissionNumber, head: u64) -> Result<MissionEventV1, Failure> {
+    match event {
+        Event::Mission(event) if (event.mission, event.head) == (number, head) => Ok(*event),
+        other => Err(unexpected_leaf(&other)),
+    }
+}
+
+fn unexpected_leaf(event: &Event) -> Failure {
+    let text = format!("unexpected leaf from a node: {}", event.word());
+    Failure::new(ExitCode::Error, text)
+}
+
+/// What an agent did, if the event records that.
+pub fn act(event: &MissionEventV1) -> Option<MissionActV1> {
+    let MissionBasis::Command(origin) = &event.basis else {
+        return None;
+    };
+    let command = MissionCommandV1::from_canonical(&origin.payload.0).ok()?;
+    Some(command.act)
+}
+
+/// The contract that ends a branch. `None` if the journal itself opened the branch.
+pub(crate) fn branch_contract(events: &[MissionEventV1], branch: u64) -> Option<ContractV1> {
+    let opened = events.iter().find(|it| opens(it, branch));
+    match act(opened?)? {
+        MissionActV1::Branch(branch) => Some(branch.contract),
+        _ => None,
+    }
+}
+
+/// Whether the event opens this branch.
+fn opens(event: &MissionEventV1, branch: u64) -> bool {
+    matches!(&event.change, MissionChange::BranchOpened(opened, _) if opened.number == branch)
+}
+
+fn unreadable(fault: &NotCanonical) -> Failure {
+    let text = format!("this version of redlatch cannot read the mission: {fault}");
+    Failure::new(ExitCode::Error, text).hint("install the version that the nodes run")
+}
+
+fn other_text(what: &str) -> Failure {
+    let text = format!("a node shows another {what} than the mission's state names");
+    Failure::new(ExitCode::Error, text)
+        .hint("run the command again; if it repeats, tell the operators")
+}
+
+/// The goal of a mission, unproven.
+///
+/// # Errors
+/// [`Failure`] if no node answers.
+pub async fn fetch_goal(client: &Client, number: MissionNumber) -> Result<String, Failure> {
+    let (_, leaf) = client.leaf(&IndexKey::Mission(number, 1)).await?;
+    let event = Event::from_canonical(&leaf).map_err(|fault| unreadable(&fault))?;
+    match act(&of_mission(event, number, 1)?) {
+        Some(MissionActV1::New(brief)) => Ok(brief.goal.to_string()),
+        _ => Err(other_text("first event")),
+    }
+}

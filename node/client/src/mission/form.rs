@@ -1,0 +1,115 @@
+//! Refuses targets that no runner and no gate can prove, and targets that people and runners understand differently.
+
+use std::net::Ipv4Addr;
+
+use redlatch_gate::push::BRANCHES;
+use redlatch_link::text::pasted_id;
+use redlatch_link::transport::HttpService;
+use redlatch_types::records::ContractV1;
+
+use super::brief::url_host;
+use super::target::ABSENT;
+use crate::escape;
+use crate::failure::{Failure, usage};
+
+/// Refuses a ref that no gate moves.
+pub(super) fn check_landing(reference: &str) -> Result<(), Failure> {
+    let is_branch = reference
+        .strip_prefix(BRANCHES)
+        .is_some_and(|name| name != "HEAD" && !name.split('/').any(|it| pasted_id(it).is_some()));
+    if is_branch && is_ref(reference) {
+        return Ok(());
+    }
+    let text = format!("no gate lands on {}", escape::value(reference));
+    Err(usage(&text).hint("name one branch, such as main or refs/heads/main"))
+}
+
+/// Refuses a readback that cannot give the expected value, or that would give `absent` for a name that means something
+/// else to people.
+pub(super) fn check_readback(contract: &ContractV1) -> Result<(), Failure> {
+    let (target, expected) = (contract.target.as_str(), contract.expected.as_str());
+    let fault = match url_host(target) {
+        Some(host) => url_fault(contract, &host),
+        None if target.starts_with("refs/") => ref_fault(target, expected),
+        None => file_fault(target, expected == ABSENT).map(str::to_owned),
+    };
+    let Some(hint) = fault else {
+        return Ok(());
+    };
+    Err(usage(&format!("a runner cannot read {}", escape::value(target))).hint(hint))
+}
+
+/// Whether git accepts the name for a ref: see git-check-ref-format(1).
+fn is_ref(name: &str) -> bool {
+    let is_part = |it: &str| !it.is_empty() && !it.starts_with('.') && !it.ends_with(".lock");
+    name.split('/').all(is_part)
+        && !name.contains([' ', '~', '^', ':', '?', '*', '[', '\\'])
+        && !name.contains("..")
+        && !name.contains("@{")
+        && !name.ends_with('.')
+}
+
+fn url_fault(contract: &ContractV1, host: &str) -> Option<String> {
+    let url = contract.target.as_str();
+    if host != contract.place.as_str() {
+        return Some(format!("the place of a URL is its host: use {host}"));
+    }
+    let unusable = match url.starts_with("http://") {
+        true => HttpService::local(url).err(),
+        false => HttpService::parse_url(url).err(),
+    };
+    if let Some(reason) = unusable {
+        return Some(format!("{reason}: name an https URL without a login"));
+    }
+    let path = url.split(['?', '#']).next().unwrap_or(url);
+    let plain = path.to_ascii_lowercase().replace("%2e", ".");
+    let goes_up = plain.contains('\\') || plain.split('/').any(|it| it == "..");
+    let is_pattern = contract.expected.as_str() == ABSENT && path.contains(['*', '{', '$']);
+    (goes_up || is_pattern).then(|| "name one page, without .. and without a pattern".to_owned())
+}
+
+fn ref_fault(reference: &str, expected: &str) -> Option<String> {
+    // A server may hide other refs, and a misspelt namespace is always empty.
+    let is_listed = [BRANCHES, "refs/tags/"].map(|it| reference.starts_with(it));
+    let hint = if !is_ref(reference) || reference.contains(['$', '{']) {
+        "name one ref, such as refs/heads/main, and no pattern or folder of refs"
+    } else if expected == ABSENT && !is_listed.contains(&true) {
+        "only a ref below refs/heads/ or refs/tags/ can be proven absent"
+    } else if expected != ABSENT && pasted_id(expected).is_none() {
+        "a ref gives the full id of its commit: expect that id, or absent"
+    } else {
+        return None;
+    };
+    Some(hint.to_owned())
+}
+
+fn file_fault(path: &str, must_be_absent: bool) -> Option<&'static str> {
+    let is_expanded = path.starts_with('~') || path.contains(['$', '*', '?']);
+    let is_pattern = must_be_absent && path.contains(['[', '{', '\\', '`']);
+    let is_folder = path == "." || path.ends_with('/') && !must_be_absent;
+    if is_expanded || is_pattern || is_folder || path.contains(":/") {
+        return Some("name an http or https URL, a ref, or the plain path of one file");
+    }
+    if path.split('/').any(|it| it == "..") {
+        return Some("name a file below the runner's folder, without ..");
+    }
+    let is_explicit = path.starts_with("./") || path.starts_with('/');
+    let is_plain = path
+        .chars()
+        .all(|it| it.is_alphanumeric() || "._-+/".contains(it));
+    (must_be_absent && !is_explicit && (!is_plain || is_like_an_address(path))).then_some(
+        "begin a URL with https:// and a ref with refs/; if this is the name of a file, begin it with ./",
+    )
+}
+
+/// Whether a path begins like a URL without a scheme, or like the short name of a ref.
+fn is_like_an_address(path: &str) -> bool {
+    let (first, rest) = path.split_once('/').unwrap_or((path, ""));
+    let is_domain = first.rsplit_once('.').is_some_and(|(name, top)| {
+        !name.is_empty() && top.len() > 1 && top.chars().all(char::is_alphabetic)
+    });
+    let is_known = ["localhost", "origin", "heads", "tags"].contains(&first);
+    first.starts_with("www.")
+        || first.parse::<Ipv4Addr>().is_ok()
+        || !rest.is_empty() && (is_domain || is_known)
+}

@@ -1,0 +1,451 @@
+//! Proposes a mission, and says that its agent is ready.
+//!
+//! ```text
+//!   file ─▶ brief, readiness ─▶ checks ─▶ New ─▶ Ready ─▶ a person confirms
+//! ```
+//!
+//! The checks find what the journal accepts although the mission could then never end: unknown places, runners and
+//! contacts. They come before the first command.
+
+use std::path::PathBuf;
+
+use redlatch_link::nodes::Submitted;
+use redlatch_types::event::Reply;
+use redlatch_types::records::{
+    ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, MissionActV1, MissionCommandV1,
+    ProofMethod, ReadinessV1, StepPhase,
+};
+use redlatch_types::{EventId, MissionNumber, Name, Refusal, SubjectId};
+
+use super::brief::{self, Caller, runners, url_host};
+use super::facts::{fetch_brief, fetch_live, fetch_live_state};
+use super::{Attempt, accepted, changed, limits};
+use crate::answer::MissionChanged;
+use crate::client::Client;
+use crate::client::request::Content;
+use crate::failure::{Failure, usage};
+use crate::follow_up::{Answered, FollowUp};
+use crate::in_force::InForce;
+use crate::progress::Reporter;
+
+/// The proposal of a mission.
+#[derive(Clone, Debug)]
+pub struct New {
+    /// The brief, in TOML. It needs a goal, and one step with a test command.
+    pub file: PathBuf,
+    /// Only renew the readiness of this mission, because the old one has expired.
+    pub renew: Option<MissionNumber>,
+    /// Event id of an earlier attempt: get its outcome instead of proposing again.
+    pub event_id: Option<EventId>,
+}
+
+impl New {
+    /// What the request asks for.
+    pub fn content(&self) -> Content {
+        let renew = self.renew.map(|it| it.id());
+        Content::of("mission new")
+            .files("file", [&self.file])
+            .texts("renew", renew)
+    }
+}
+
+impl Client {
+    /// Proposes a mission, and stores that its agent is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] if the brief is not valid, if the journal refuses it, or if no node answers.
+    pub async fn propose_mission(
+        &self,
+        request: &New,
+    ) -> Result<Answered<MissionChanged>, Failure> {
+        let client = &self.for_call().await?;
+        let answer = propose(client, request).await;
+        answer.map_err(|it| client.with_event_id(it))
+    }
+}
+
+async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionChanged>, Failure> {
+    let file = brief::read(&arguments.file)?;
+    let readiness = file.readiness()?;
+    let attempt = Attempt::new(client, arguments.event_id, arguments.content()).await?;
+    let rules = client.in_force().await?;
+    let caller = Caller {
+        subject: &attempt.signer.subject,
+        subjects: &rules.subjects,
+    };
+    let brief = file.brief(&caller)?;
+    let answered = |mission, head, result, next| Answered {
+        answer: changed(mission, head, result, Some(attempt.request.event)),
+        next: Some(next),
+    };
+    if let Some(mission) = arguments.renew {
+        let submitted = match &attempt.first {
+            Some(first) => first.clone(),
+            None => renew(&attempt, mission, &brief, &readiness).await?,
+        };
+        let (mission, head) = accepted(submitted)?;
+        return Ok(answered(
+            mission,
+            head,
+            "ready",
+            after_readiness(client, &brief, mission),
+        ));
+    }
+    let proposed = match &attempt.first {
+        Some(first) => first.clone(),
+        None => {
+            check_readiness(&readiness, brief.budget)?;
+            check_parties(&brief, &rules, client.reporter())?;
+            draft(&attempt, &brief).await?
+        }
+    };
+    let (mission, head) = accepted(proposed)?;
+    let id = mission.id();
+    if brief.agent != caller.subject.subject_id {
+        let next = FollowUp::StoreReadiness(mission, brief.agent.clone());
+        return Ok(answered(mission, head, "drafted", next));
+    }
+    // The second command has an event id of its own, which a repeated call finds again.
+    let digest = arguments.content().digest()?;
+    let second = Some(attempt.request.second_event());
+    let (request, first) = client.request(&attempt.signer, second, digest).await?;
+    let submitted = match first {
+        Some(first) => first,
+        None => {
+            let ready = |now| ready(&readiness, now);
+            attempt.send(&request, mission, head, ready).await?
+        }
+    };
+    let (mission, head) = accepted(submitted).map_err(|failure| {
+        let renew =
+            format!("{id} is drafted, but not ready: redlatch mission new FILE --renew {id}");
+        failure.hint(renew)
+    })?;
+    Ok(answered(
+        mission,
+        head,
+        "proposed",
+        after_readiness(client, &brief, mission),
+    ))
+}
+
+/// What comes after a readiness record.
+fn after_readiness(client: &Client, brief: &BriefV1, mission: MissionNumber) -> FollowUp {
+    match brief
+        .steps
+        .iter()
+        .any(|it| it.phase == StepPhase::Readiness)
+    {
+        true => FollowUp::ProveReadiness(mission),
+        false => FollowUp::Confirm(mission, client.genesis.kind),
+    }
+}
+
+/// Sends the brief under the next number.
+async fn draft(attempt: &Attempt<'_>, brief: &BriefV1) -> Result<Submitted, Failure> {
+    let client = attempt.client;
+    let act = MissionActV1::New(Box::new(brief.clone()));
+    let mut next = MissionNumber(fetch_live(client, None).await?.last).next();
+    loop {
+        let submitted = attempt.send(&attempt.request, next, 0, |_| act.clone());
+        let submitted = submitted.await?;
+        if submitted.reply == Reply::Refused(Refusal::StaleHead) {
+            let free = MissionNumber(fetch_live(client, None).await?.last).next();
+            // Another proposal has taken the number meanwhile.
+            if free > next {
+                next = free;
+                continue;
+            }
+        }
+        return attempt.unless_refused(submitted, next, &act).await;
+    }
+}
+
+/// Sends a new readiness record for a mission with the same scope.
+async fn renew(
+    attempt: &Attempt<'_>,
+    mission: MissionNumber,
+    brief: &BriefV1,
+    readiness: &ReadinessV1,
+) -> Result<Submitted, Failure> {
+    let (_, state) = fetch_live_state(attempt.client, mission).await?;
+    if brief.digest() != state.scope.scope_digest {
+        let proposed = fetch_brief(attempt.client, mission).await?;
+        check_same_scope(mission, &proposed, brief)?;
+    }
+    check_readiness(readiness, state.budget)?;
+    let ready = |now| ready(readiness, now);
+    let submitted = attempt.send(&attempt.request, mission, state.head, ready);
+    let (submitted, act) = (submitted.await?, ready(0));
+    attempt.unless_refused(submitted, mission, &act).await
+}
+
+/// The act that stores a readiness record. The expiry in the record counts from 0.
+fn ready(readiness: &ReadinessV1, now: u64) -> MissionActV1 {
+    MissionActV1::Ready(ReadinessV1 {
+        expires_at: readiness.expires_at.saturating_add(now),
+        ..readiness.clone()
+    })
+}
+
+/// Refuses a file that describes another scope than the mission has. Agent and verifiers may differ: the work can have
+/// another agent by now, and runners can have been enrolled since.
+fn check_same_scope(
+    mission: MissionNumber,
+    proposed: &BriefV1,
+    brief: &BriefV1,
+) -> Result<(), Failure> {
+    let steps = |brief: &BriefV1| -> Vec<ContractV1> {
+        let steps = brief.steps.iter().cloned();
+        let without_verifiers = |it| ContractV1 {
+            verifiers: Vec::new(),
+            ..it
+        };
+        steps.map(without_verifiers).collect()
+    };
+    let differs = [
+        ("goal", brief.goal != proposed.goal),
+        ("budget", brief.budget != proposed.budget),
+        ("contacts", brief.contacts != proposed.contacts),
+        ("steps", steps(brief) != steps(proposed)),
+        ("places", brief.places != proposed.places),
+        (
+            "supersedes",
+            brief.supersedes_optional != proposed.supersedes_optional,
+        ),
+    ];
+    let Some((key, _)) = differs.into_iter().find(|(_, differs)| *differs) else {
+        return Ok(());
+    };
+    let id = mission.id();
+    let text = format!("{key} is not the same as in {id}, and --renew changes only the readiness");
+    Err(usage(&text).hint(format!(
+        "propose a new mission with supersedes = \"{id}\", without --renew"
+    )))
+}
+
+/// Refuses what the journal would refuse only after it has accepted the brief.
+fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> {
+    let complete = readiness.check();
+    complete.map_err(|missing| usage(&format!("readiness: {missing}")))?;
+    if readiness.expires_at == 0 {
+        return Err(usage("readiness.days must be at least 1"));
+    }
+    if readiness.cost > budget {
+        let cost = readiness.cost;
+        return Err(usage(&format!(
+            "readiness.cost is {cost}, but the budget is only {budget}"
+        )));
+    }
+    limits::check_command(&MissionCommandV1 {
+        mission: MissionNumber(u64::MAX),
+        head: u64::MAX,
+        act: ready(readiness, u64::MAX),
+    })
+}
+
+/// Refuses a contract that no enrolled party can prove while `agent` does the work.
+///
+/// # Errors
+/// [`Failure`] that names the missing party.
+pub(super) fn check_provers(
+    contract: &ContractV1,
+    agent: &SubjectId,
+    contacts: &[SubjectId],
+    rules: &InForce,
+) -> Result<(), Failure> {
+    let place = &contract.place;
+    let runners = runners(place, &rules.subjects);
+    if let Some(other) = contract.verifiers.iter().find(|it| !runners.contains(it)) {
+        let text = format!("verifiers: {other} is no enrolled runner for {place}");
+        return Err(usage(&text).hint("redlatch governance lists the runners"));
+    }
+    let enrolled = rules
+        .subjects
+        .iter()
+        .filter(|it| it.revoked_at_optional.is_none());
+    let serves_place = |kind| {
+        let mut subjects = enrolled.clone();
+        subjects.any(|it| it.actor_kind == kind && it.scopes.contains(place))
+    };
+    let person = |id: &SubjectId| {
+        let subject = enrolled.clone().find(|it| it.subject_id == *id);
+        subject.map_or(id, ClientIdentityV1::person).clone()
+    };
+    let keys = rules.human_keys.iter().filter(|it| rules.is_usable(it));
+    let founders = keys.filter(|it| it.scopes.contains(&ActionClass::Land));
+    let contacts = contacts
+        .iter()
+        .filter(|_| contract.phase == StepPhase::Acceptance);
+    let mut judges = founders.map(|it| &it.subject_id).chain(contacts);
+    let owner = person(agent);
+    let text = match contract.method {
+        ProofMethod::Landing if !serves_place(ActorKind::Gate) => {
+            format!("no gate is enrolled for {place}, so nothing can land there")
+        }
+        ProofMethod::Command if !serves_place(ActorKind::Runner) => {
+            format!("no runner is enrolled for {place}, so no command can run there")
+        }
+        ProofMethod::Command | ProofMethod::Readback
+            if contract.verifiers.iter().all(|it| person(it) == owner) =>
+        {
+            format!(
+                "every verifier acts for {owner}, as the agent does, so no verifier may prove its work"
+            )
+        }
+        ProofMethod::Judgement if judges.all(|it| *it == owner) => {
+            format!("no person other than {owner} may judge, and {owner} does the work")
+        }
+        _ => return Ok(()),
+    };
+    Err(usage(&text).hint(
+        "correct the step, or enrol the missing party: redlatch governance lists the subjects",
+    ))
+}
+
+/// Refuses verifiers and contacts that could never act, and warns of places that are probably misspelt.
+fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Result<(), Failure> {
+    for (step, number) in brief.steps.iter().zip(1..) {
+        check_provers(step, &brief.agent, &brief.contacts, rules).map_err(|failure| Failure {
+            text: format!("step {number}: {}", failure.text),
+            ..failure
+        })?;
+    }
+    let has_key = |person: &SubjectId| {
+        let mut keys = rules.human_keys.iter();
+        keys.any(|it| it.subject_id == *person && rules.is_usable(it))
+    };
+    if let Some(other) = brief.contacts.iter().find(|it| !has_key(it)) {
+        let text = format!("contacts: {other} is no person with a usable key");
+        return Err(usage(&text).hint("redlatch governance lists persons and their keys"));
+    }
+    for place in unknown_places(brief, rules) {
+        reporter.notice(format!("warning: {place} is neither an enrolled repository nor the host of a URL in the brief; is it correct?"
+        ));
+    }
+    Ok(())
+}
+
+/// Places for which no subject is enrolled, and which are no host of a step's URL.
+fn unknown_places<'a>(brief: &'a BriefV1, rules: &InForce) -> Vec<&'a Name> {
+    let is_known = |place: &Name| {
+        let is_enrolled = rules.subjects.iter().any(|it| it.scopes.contains(place));
+        let mut hosts = brief.steps.iter().map(|it| url_host(it.target.as_str()));
+        is_enrolled || hosts.any(|it| it.as_deref() == Some(place.as_str()))
+    };
+    let places = brief.places.iter();
+    places.filter(|it| !is_known(it)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_link::exit::ExitCode;
+    use redlatch_types::records::{LongText, Text};
+
+    use super::*;
+
+    fn name<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
+        text.parse().expect("a name")
+    }
+
+    /// A brief that fits a new development organism.
+    fn brief() -> BriefV1 {
+        BriefV1 {
+            goal: LongText::lossy("a parser"),
+            steps: vec![ContractV1 {
+                phase: StepPhase::Work,
+                claim: Text::lossy("it is released"),
+                method: ProofMethod::Readback,
+                place: name("example.org"),
+                target: Text::lossy("https://example.org/version"),
+                expected: Text::lossy("2.0"),
+                verifiers: vec![name("runner")],
+            }],
+            agent: name("agent"),
+            contacts: vec![name("deputy")],
+            budget: 100,
+            places: vec![name("demo"), name("example.org")],
+            supersedes_optional: None,
+        }
+    }
+
+    fn readiness(cost: u64, expires_at: u64) -> ReadinessV1 {
+        ReadinessV1 {
+            tools: Vec::new(),
+            access: Vec::new(),
+            cost,
+            fallbacks: Vec::new(),
+            consents: Vec::new(),
+            expires_at,
+        }
+    }
+
+    #[test]
+    fn names_parties_and_places_that_do_not_exist() {
+        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        let mut brief = brief();
+        assert_eq!(check_parties(&brief, &rules, &Reporter::default()), Ok(()));
+        assert!(unknown_places(&brief, &rules).is_empty());
+        brief.places.push(name("a-typo"));
+        assert_eq!(unknown_places(&brief, &rules), [&name::<Name>("a-typo")]);
+        brief.contacts = vec![name("runner")];
+        let failure = check_parties(&brief, &rules, &Reporter::default()).expect_err("no person");
+        assert!(failure.text.contains("contacts: runner"), "{failure}");
+        brief.steps[0].verifiers = vec![name("agent")];
+        let failure = check_parties(&brief, &rules, &Reporter::default()).expect_err("no runner");
+        assert!(failure.text.contains("verifiers: agent"), "{failure}");
+    }
+
+    #[test]
+    fn refuses_a_step_that_no_party_can_prove() {
+        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            .expect("a mode");
+        rules
+            .human_keys
+            .retain(|it| it.subject_id.as_str() == "deputy");
+        for subject in &mut rules.subjects {
+            subject.person_optional = Some(name("deputy"));
+        }
+        for (method, cause) in [
+            (ProofMethod::Landing, "no gate is enrolled for example.org"),
+            (
+                ProofMethod::Command,
+                "no runner is enrolled for example.org",
+            ),
+            (ProofMethod::Readback, "every verifier acts for deputy"),
+            (ProofMethod::Judgement, "no person other than deputy"),
+        ] {
+            let mut brief = brief();
+            brief.steps[0].method = method;
+            let failure = check_parties(&brief, &rules, &Reporter::default()).expect_err(cause);
+            assert!(failure.text.contains(cause), "{failure}");
+        }
+    }
+
+    #[test]
+    fn the_budget_covers_the_expected_cost() {
+        assert_eq!(check_readiness(&readiness(100, 1), 100), Ok(()));
+        for (readiness, key) in [
+            (readiness(101, 1), "readiness.cost"),
+            (readiness(0, 0), "readiness.days"),
+        ] {
+            let failure = check_readiness(&readiness, 100).expect_err(key);
+            assert_eq!(failure.code, ExitCode::Usage);
+            assert!(failure.text.contains(key), "{failure}");
+        }
+    }
+
+    #[test]
+    fn a_renewal_keeps_the_scope() {
+        let same = |change: fn(&mut BriefV1)| {
+            let mut changed = brief();
+            change(&mut changed);
+            check_same_scope(MissionNumber(7), &brief(), &changed)
+        };
+        assert_eq!(same(|it| it.agent = name("other")), Ok(()));
+        assert_eq!(same(|it| it.steps[0].verifiers.clear()), Ok(()));
+        let failure = same(|it| it.budget = 200).expect_err("another scope");
+        assert!(failure.text.contains("budget"), "{failure}");
+    }
+}

@@ -1,0 +1,628 @@
+//! The live missions, what one of them waits for, and everything that has happened to one.
+
+use std::collections::BTreeSet;
+
+use redlatch_journal::mission::Mission;
+use redlatch_link::exit::ExitCode;
+use redlatch_model::view::shorten;
+use redlatch_proto::v1;
+use redlatch_types::records::{
+    ActionClass, BriefV1, ClientIdentityV1, ContractV1, MissionActV1, MissionBasis, MissionChange,
+    MissionEventV1, OpenBranchV1, ProofMethod, RunnerEvidence, StepPhase,
+};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
+
+use super::brief::url_host;
+use super::facts::{
+    MissionFacts, act, branch_contract, claimed_commit, fetch_brief, fetch_events, fetch_goal,
+    fetch_live, first_state, seen,
+};
+use super::hints;
+use super::history::{BranchState, History, last_no};
+use super::question::current_branch;
+use crate::answer::{
+    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, NextStep,
+};
+use crate::authenticator;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::in_force::InForce;
+
+impl Client {
+    /// The missions that have not ended.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn missions(&self) -> Result<LiveMissions, Failure> {
+        let client = &self.for_call().await?;
+        list(client).await
+    }
+
+    /// What a mission waits for: the given one, or else the one that works now.
+    ///
+    /// # Errors
+    /// [`Failure`] if the mission is not live, or if no node answers.
+    pub async fn next_step(&self, mission: Option<MissionNumber>) -> Result<NextStep, Failure> {
+        let client = &self.for_call().await?;
+        next(client, mission).await
+    }
+
+    /// A mission with its steps, branches and events. The mission may have ended.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no such mission, or if no node answers.
+    pub async fn mission(&self, mission: MissionNumber) -> Result<MissionReport, Failure> {
+        let client = &self.for_call().await?;
+        show(client, mission).await
+    }
+}
+
+async fn list(client: &Client) -> Result<LiveMissions, Failure> {
+    let live = fetch_live(client, None).await?;
+    let mut missions = Vec::new();
+    for it in live.missions {
+        let goal = fetch_goal(client, MissionNumber(it.mission)).await?;
+        missions.push(listed(it, goal));
+    }
+    Ok(LiveMissions {
+        missions,
+        pending_records: live.ended.saturating_sub(live.recorded).into(),
+    })
+}
+
+fn listed(it: v1::LiveMission, goal: String) -> LiveMission {
+    LiveMission {
+        mission: MissionNumber(it.mission).id().to_string(),
+        goal,
+        agent: it.agent,
+        has_slot: it.has_slot,
+        queue: (it.queue > 0).then_some(Decimal(it.queue.into())),
+        total_steps: Decimal(it.steps.into()),
+        proven_steps: Decimal(it.proven.into()),
+        next: it.next,
+        stopped_by: not_empty(it.stopped_by),
+    }
+}
+
+fn not_empty(text: String) -> Option<String> {
+    Some(text).filter(|it| !it.is_empty())
+}
+
+async fn next(client: &Client, given: Option<MissionNumber>) -> Result<NextStep, Failure> {
+    let number = match given {
+        Some(number) => number,
+        None => {
+            let live = fetch_live(client, None).await?.missions;
+            let in_slot = live.iter().find(|it| it.has_slot).or(live.first());
+            let number = in_slot.map(|it| MissionNumber(it.mission));
+            number.ok_or_else(|| {
+                Failure::new(ExitCode::Error, "there is no live mission")
+                    .hint("propose one with redlatch mission new FILE")
+            })?
+        }
+    };
+    let facts = MissionFacts::fetch(client, number).await?;
+    let mut answer = next_step(&facts, &client.in_force().await?)?;
+    answer.command = answer.command.map(|it| match answer.next.as_str() {
+        "confirm" | "judge" => authenticator::command_for_person(client.genesis.kind, it),
+        _ => it,
+    });
+    Ok(answer)
+}
+
+/// What a mission waits for, which proof that needs, and who must act.
+///
+/// # Errors
+/// [`Failure`] if a text does not have the digest in the state.
+pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<NextStep, Failure> {
+    let contract = facts.contract()?;
+    let next = facts.summary.next.as_str();
+    Ok(NextStep {
+        mission: facts.number.id().to_string(),
+        goal: facts.brief.goal.to_string(),
+        next: next.to_owned(),
+        who: who(next, facts, contract.as_ref(), rules),
+        stopped_by: not_empty(facts.summary.stopped_by.clone()),
+        command: command(next, facts, contract.as_ref()),
+        claimed: contract.as_ref().and_then(|it| claimed(facts, it)),
+        declined: last_no(&facts.events),
+        contract: current(facts, contract.as_ref()),
+    })
+}
+
+/// What the agent has claimed about the current contract.
+fn claimed(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
+    let claim = facts.claim()?;
+    Some(match claimed_commit(&claim, contract) {
+        Some(commit) => format!("commit {commit}"),
+        None if contract.method == ProofMethod::Judgement => claim.note.to_string(),
+        None => format!("digest {}", claim.value),
+    })
+}
+
+/// The subjects who can do what the mission waits for.
+fn who(
+    next: &str,
+    facts: &MissionFacts,
+    contract: Option<&ContractV1>,
+    rules: &InForce,
+) -> Vec<String> {
+    match next {
+        "wait" | "advance" => Vec::new(),
+        "verify" => {
+            let verifiers = contract.iter().flat_map(|it| &it.verifiers);
+            verifiers.map(ToString::to_string).collect()
+        }
+        "confirm" | "judge" => persons(next, &facts.state, rules),
+        _ => vec![facts.state.agent.to_string()],
+    }
+}
+
+/// The persons who can confirm the scope, or judge the claim. Empty if the mission waits for something else.
+pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
+    let keys = rules.human_keys.iter();
+    let founders = keys.filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
+    let contract = mission.current_contract();
+    let is_acceptance = contract.is_some_and(|it| it.phase == StepPhase::Acceptance);
+    let contacts: &[SubjectId] = match next == "confirm" || is_acceptance {
+        true => &mission.scope.contacts,
+        false => &[],
+    };
+    // The person behind the agent does not judge its work.
+    let mut subjects = rules.subjects.iter();
+    let agent = subjects.find(|it| it.subject_id == mission.agent);
+    let owner = agent.map(ClientIdentityV1::person);
+    let can_act = |person: &&SubjectId| match next {
+        "confirm" => !mission.confirmed_by.contains(*person),
+        "judge" => owner != Some(*person),
+        _ => false,
+    };
+    let persons = founders.map(|it| &it.subject_id).chain(contacts);
+    let names: BTreeSet<String> = persons.filter(can_act).map(ToString::to_string).collect();
+    names.into_iter().collect()
+}
+
+/// The command that does what the mission waits for.
+fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<String> {
+    let id = facts.number.id();
+    let mission = format!("redlatch mission {next} {id}");
+    Some(match next {
+        "ready" => format!("redlatch mission new FILE --renew {id}"),
+        "confirm" => mission,
+        "land" => {
+            let target = contract.map_or("REF", |it| it.target.as_str());
+            let is_in_branch = current_branch(facts).is_some();
+            let step = facts.state.current_step().filter(|_| !is_in_branch);
+            let step = step.map_or_else(String::new, |it| format!(" --step {}", it + 1));
+            format!(
+                "redlatch land --mission {id}{step} --repo URL --ref {target} --commit COMMIT --evidence RECEIPT"
+            )
+        }
+        "claim" => format!("{mission} {}", contract.map_or("", claim_options))
+            .trim_end()
+            .to_owned(),
+        "verify" => {
+            let options = contract.map_or("", runner_options);
+            let claim = facts.claim();
+            let commit = claim.as_ref().zip(contract);
+            let commit = commit.and_then(|(claim, contract)| claimed_commit(claim, contract));
+            let options = options.replace("COMMIT", commit.unwrap_or("COMMIT"));
+            format!("{mission} {options}")
+        }
+        "judge" => format!("redlatch mission answer {id}"),
+        "resolve" => {
+            let branch = facts.state.branches.keys().next()?;
+            format!("{mission} {branch}")
+        }
+        "complete" => format!("redlatch mission close {id}"),
+        _ => return None,
+    })
+}
+
+/// What the agent must name to claim that the contract is fulfilled.
+fn claim_options(contract: &ContractV1) -> &'static str {
+    match contract.method {
+        ProofMethod::Command => "--commit COMMIT",
+        ProofMethod::Judgement => "--note TEXT",
+        _ if contract.expected.as_str() == "absent" => "--absent",
+        _ => "",
+    }
+}
+
+/// What a runner must name to verify the contract. The person who starts the runner decides which host or folder it is.
+fn runner_options(contract: &ContractV1) -> &'static str {
+    let target = contract.target.as_str();
+    match contract.method {
+        ProofMethod::Command => "--repo URL --commit COMMIT",
+        _ if url_host(target).is_some() => "--host HOST",
+        _ if target.starts_with("refs/") => "--repo URL",
+        _ => "--folder FOLDER",
+    }
+}
+
+fn current(facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<MissionContract> {
+    let position = facts.state.path.last();
+    let is_proven = position.is_some_and(|it| it.proof.is_some());
+    let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
+    match (branch, facts.state.current_step()) {
+        (Some(branch), _) => {
+            let state = match (is_proven, branch.is_blocking) {
+                (true, _) => BranchState::Proven,
+                (false, true) => BranchState::Blocking,
+                (false, false) => BranchState::Open,
+            };
+            Some(shown_branch(branch, state, contract))
+        }
+        (None, Some(step)) => Some(shown_step(step, contract?, is_proven)),
+        (None, None) => Some(shown(contract?, is_proven)),
+    }
+}
+
+/// `step` is an index, so the first step has the number 1.
+fn shown_step(step: usize, contract: &ContractV1, proven: bool) -> MissionContract {
+    let number = u64::try_from(step).unwrap_or(u64::MAX).saturating_add(1);
+    MissionContract {
+        step: Some(Decimal(number)),
+        ..shown(contract, proven)
+    }
+}
+
+/// A branch that the journal itself opened has no contract with a text.
+fn shown_branch(
+    branch: &OpenBranchV1,
+    state: BranchState,
+    contract: Option<&ContractV1>,
+) -> MissionContract {
+    let undone = || MissionContract {
+        step: None,
+        branch: None,
+        kind: None,
+        cause: None,
+        state: String::new(),
+        phase: branch.contract.phase.to_string(),
+        claim: "the work may go on, although a stop has undone a landing".to_owned(),
+        method: branch.contract.method.to_string(),
+        place: String::new(),
+        target: "the undone landing".to_owned(),
+        expected: "yes".to_owned(),
+        verifiers: Vec::new(),
+        proven: state == BranchState::Proven,
+    };
+    MissionContract {
+        branch: Some(Decimal(branch.number)),
+        kind: Some(branch.kind.to_string()),
+        cause: Some(branch.cause.to_string()),
+        state: state.word().to_owned(),
+        ..contract.map_or_else(undone, |it| shown(it, state == BranchState::Proven))
+    }
+}
+
+fn shown(contract: &ContractV1, proven: bool) -> MissionContract {
+    MissionContract {
+        step: None,
+        branch: None,
+        kind: None,
+        cause: None,
+        state: if proven { "proven" } else { "open" }.to_owned(),
+        phase: contract.phase.to_string(),
+        claim: contract.claim.to_string(),
+        method: contract.method.to_string(),
+        place: contract.place.to_string(),
+        target: contract.target.to_string(),
+        expected: contract.expected.to_string(),
+        verifiers: contract.verifiers.iter().map(ToString::to_string).collect(),
+        proven,
+    }
+}
+
+/// Names the step or the branch of a contract.
+pub fn position(contract: &MissionContract) -> String {
+    match (&contract.step, &contract.branch) {
+        (Some(step), _) => format!("step {step}"),
+        (None, Some(branch)) => format!("branch {branch}"),
+        (None, None) => String::new(),
+    }
+}
+
+/// Says what proves a contract.
+pub fn proof(contract: &MissionContract) -> String {
+    let MissionContract {
+        method,
+        target,
+        place,
+        expected,
+        ..
+    } = contract;
+    if place.is_empty() {
+        return format!("{method} of {target} must give: {expected}");
+    }
+    format!("{method} of {target} in {place} must give: {expected}")
+}
+
+async fn show(client: &Client, number: MissionNumber) -> Result<MissionReport, Failure> {
+    let listed = fetch_live(client, Some(number)).await?;
+    let (recorded, last) = (listed.recorded, MissionNumber(listed.last));
+    let live = first_state(listed)?;
+    let events = fetch_events(client, number).await?;
+    if events.is_empty() {
+        return Err(hints::not_live(number, last));
+    }
+    let brief = fetch_brief(client, number).await?;
+    let rules = client.in_force().await?;
+    let answer = report(number, &brief, &events, live.as_ref(), recorded, &rules);
+    Ok(answer)
+}
+
+/// Everything about a mission. People can read the records of the first `recorded` missions that ended.
+pub(super) fn report(
+    number: MissionNumber,
+    brief: &BriefV1,
+    events: &[MissionEventV1],
+    live: Option<&(v1::LiveMission, Mission)>,
+    recorded: u64,
+    rules: &InForce,
+) -> MissionReport {
+    let closed = events.iter().find_map(|it| match &it.change {
+        MissionChange::Closed(packet) => Some(&**packet),
+        _ => None,
+    });
+    let state = match (live, closed) {
+        (_, Some(packet)) => packet.disposition.word(),
+        (Some((summary, _)), None) if summary.has_slot => "open",
+        (Some((summary, _)), None) if summary.queue > 0 => "queued",
+        _ => "draft",
+    };
+    let assigned = events.iter().rev().find_map(|it| match &it.change {
+        MissionChange::Assigned(agent) => Some(agent),
+        _ => None,
+    });
+    let proofs = live.map(|(_, state)| &state.proofs);
+    let proofs = proofs.or(closed.map(|it| &it.proofs));
+    let is_proven =
+        |step: usize| proofs.is_some_and(|it| it.get(step).is_some_and(Option::is_some));
+    let steps = brief.steps.iter().enumerate();
+    let history = History::of(brief.budget, events);
+    let branches = history.branches.values().map(|(branch, state)| {
+        let contract = branch_contract(events, branch.number);
+        shown_branch(branch, *state, contract.as_ref())
+    });
+    let spent = live.map(|(_, state)| state.spent);
+    let record = closed.map(|it| match it.end_number <= recorded {
+        true => "written",
+        false => "pending",
+    });
+    let used: Vec<&Name> = match (live, closed) {
+        (_, Some(packet)) => packet.used.iter().collect(),
+        (Some((_, state)), None) => state.used.iter().collect(),
+        (None, None) => Vec::new(),
+    };
+    MissionReport {
+        mission: number.id().to_string(),
+        goal: brief.goal.to_string(),
+        state: state.to_owned(),
+        ended_at: closed.map(|it| rfc3339(it.ended_at)),
+        record: record.map(str::to_owned),
+        agent: assigned.unwrap_or(&brief.agent).to_string(),
+        path: live.map_or_else(Vec::new, |(_, state)| path(state)),
+        next: live.map(|(summary, _)| summary.next.clone()),
+        stopped_by: live.and_then(|(summary, _)| not_empty(summary.stopped_by.clone())),
+        budget: Decimal(live.map_or(history.budget, |(_, state)| state.budget)),
+        spent: Decimal(spent.or(closed.map(|it| it.spent)).unwrap_or_default()),
+        places: brief.places.iter().map(ToString::to_string).collect(),
+        used: used.into_iter().map(ToString::to_string).collect(),
+        steps: steps
+            .map(|(index, it)| shown_step(index, it, is_proven(index)))
+            .collect(),
+        branches: branches.collect(),
+        events: events.iter().map(|it| event(it, rules)).collect(),
+    }
+}
+
+/// The current step, then the branches that are open one inside the other.
+fn path(state: &Mission) -> Vec<String> {
+    let step = state.current_step().filter(|_| !state.path.is_empty());
+    let step = step.map(|it| format!("step {}", it + 1));
+    let branches = state.path.iter().filter_map(|it| it.branch);
+    let branches = branches.map(|it| format!("branch {it}"));
+    step.into_iter().chain(branches).collect()
+}
+
+/// The subject that caused an event, or its key if the subject has another one now.
+fn author(event: &MissionEventV1, rules: &InForce) -> String {
+    match (&event.basis, &event.change) {
+        (MissionBasis::Journal, _) => "journal".to_owned(),
+        (MissionBasis::Command(origin), _) => origin.subject_id.to_string(),
+        (_, MissionChange::Confirmed(person, _) | MissionChange::Declined(person)) => {
+            person.to_string()
+        }
+        (MissionBasis::Answer(answer), _) => {
+            let id = answer.assertion.key_id;
+            let key = rules.human_keys.iter().find(|it| it.id() == id);
+            key.map_or_else(|| format!("key {id}"), |it| it.subject_id.to_string())
+        }
+        (MissionBasis::Reading(reading), _) => {
+            let (RunnerEvidence::Receipt(signed) | RunnerEvidence::Readback(signed)) =
+                &reading.evidence;
+            let key = signed.key;
+            let runner = rules.subjects.iter().find(|it| it.public_key == key);
+            runner.map_or_else(|| format!("key {key}"), |it| it.subject_id.to_string())
+        }
+    }
+}
+
+fn event(event: &MissionEventV1, rules: &InForce) -> MissionEvent {
+    let note = match (&event.basis, &event.change) {
+        (MissionBasis::Answer(answer), _) => answer.reason.to_string(),
+        (MissionBasis::Reading(reading), _) => seen(reading).unwrap_or_default(),
+        (_, MissionChange::Landed(intent) | MissionChange::ProofVoided(intent)) => {
+            format!("intent {intent}")
+        }
+        _ => act(event).map_or_else(String::new, |act| note(&act)),
+    };
+    let note = match branch_of(&event.change) {
+        Some(branch) if note.is_empty() => format!("branch {branch}"),
+        Some(branch) => format!("branch {branch}: {note}"),
+        None => note,
+    };
+    MissionEvent {
+        head: Decimal(event.head),
+        change: event.change.word().to_owned(),
+        by: author(event, rules),
+        note,
+    }
+}
+
+/// The branch that an event is about.
+fn branch_of(change: &MissionChange) -> Option<u64> {
+    match change {
+        MissionChange::BranchOpened(branch, _) => Some(branch.number),
+        MissionChange::BranchJoined(branch)
+        | MissionChange::BranchEntered(branch, _)
+        | MissionChange::BranchParked(branch)
+        | MissionChange::BranchUnblocked(branch) => Some(*branch),
+        _ => None,
+    }
+}
+
+/// What an agent wrote about an act.
+fn note(act: &MissionActV1) -> String {
+    match act {
+        MissionActV1::New(brief) => match brief.supersedes_optional {
+            Some(older) => format!("supersedes {}: {}", older.id(), brief.goal),
+            None => brief.goal.to_string(),
+        },
+        // Without a note and without content, there is nothing to name.
+        MissionActV1::Claim(claim)
+            if claim.note.as_str().is_empty() && claim.value != Digest::of(b"") =>
+        {
+            format!("digest {}", claim.value)
+        }
+        MissionActV1::Claim(claim) => claim.note.to_string(),
+        MissionActV1::Branch(branch) => branch.contract.claim.to_string(),
+        MissionActV1::Spend(amount, what) => format!("{amount}: {what}"),
+        MissionActV1::Assign(agent) => agent.to_string(),
+        MissionActV1::Complete(notes) => {
+            let notes: Vec<&str> = notes.iter().map(|it| it.as_str()).collect();
+            notes.join("; ")
+        }
+        MissionActV1::Ready(_)
+        | MissionActV1::Enter(_)
+        | MissionActV1::Park(_)
+        | MissionActV1::Cancel
+        | MissionActV1::Record(_) => String::new(),
+    }
+}
+
+/// The headings of [`contract_rows`].
+pub const CONTRACT_HEADINGS: [&str; 5] = ["POSITION", "PHASE", "STATE", "CLAIM", "PROOF"];
+/// The headings of [`event_rows`].
+pub const EVENT_HEADINGS: [&str; 4] = ["EVENT", "CHANGE", "BY", "NOTE"];
+
+/// Steps and branches, with texts of at most this many characters.
+pub fn contract_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> {
+    let contracts = answer.steps.iter().chain(&answer.branches);
+    let row = |it: &MissionContract| {
+        // A branch belongs to the work, so its kind and cause say more than its phase.
+        let about = it.kind.as_ref().zip(it.cause.as_ref());
+        vec![
+            position(it),
+            about.map_or(it.phase.clone(), |(kind, cause)| format!("{kind}: {cause}")),
+            it.state.clone(),
+            shorten(it.claim.clone(), chars_max),
+            shorten(proof(it), chars_max),
+        ]
+    };
+    contracts.map(row).collect()
+}
+
+/// The events, with texts of at most this many characters.
+pub fn event_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> {
+    let row = |it: &MissionEvent| {
+        let note = shorten(it.note.clone(), chars_max);
+        vec![it.head.to_string(), it.change.clone(), it.by.clone(), note]
+    };
+    answer.events.iter().map(row).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::{BranchKind, Text};
+
+    use super::super::question::tests::mission;
+    use super::*;
+
+    #[test]
+    fn shows_the_path_from_the_step_to_the_deepest_branch() {
+        let mut state = mission(true).state;
+        assert_eq!(path(&state), ["step 1"]);
+        for number in [2, 5] {
+            let mut branch = state.path[0].clone();
+            branch.branch = Some(number);
+            state.path.push(branch);
+        }
+        assert_eq!(path(&state), ["step 1", "branch 2", "branch 5"]);
+        assert!(path(&mission(false).state).is_empty());
+    }
+
+    #[test]
+    fn names_the_branch_that_an_undone_landing_has_opened() {
+        let mut facts = mission(true);
+        let branch = OpenBranchV1 {
+            number: 2,
+            kind: BranchKind::Undone,
+            is_blocking: true,
+            cause: "undone".parse().expect("a name"),
+            contract: facts.brief.steps[0].frozen(),
+            amount: 0,
+        };
+        facts.state.branches.insert(2, branch);
+        facts.state.path[0].branch = Some(2);
+        let shown = current(&facts, None).expect("a position");
+        assert_eq!(position(&shown), "branch 2");
+    }
+
+    #[test]
+    fn names_the_options_that_a_runner_needs() {
+        let options = |method, target| {
+            runner_options(&ContractV1 {
+                phase: StepPhase::Work,
+                claim: Text::lossy("it is released"),
+                method,
+                place: "demo".parse().expect("a name"),
+                target: Text::lossy(target),
+                expected: Text::default(),
+                verifiers: Vec::new(),
+            })
+        };
+        let command = options(ProofMethod::Command, "make test");
+        assert_eq!(command, "--repo URL --commit COMMIT");
+        for (target, expected) in [
+            ("https://example.org/version", "--host HOST"),
+            ("refs/heads/main", "--repo URL"),
+            ("docs/a.md", "--folder FOLDER"),
+        ] {
+            assert_eq!(options(ProofMethod::Readback, target), expected, "{target}");
+        }
+    }
+
+    #[test]
+    fn names_the_option_that_a_claim_needs() {
+        let option = |method, target, expected| {
+            claim_options(&ContractV1 {
+                phase: StepPhase::Work,
+                claim: Text::lossy("it is released"),
+                method,
+                place: "demo".parse().expect("a name"),
+                target: Text::lossy(target),
+                expected: Text::lossy(expected),
+                verifiers: Vec::new(),
+            })
+        };
+        let read = ProofMethod::Readback;
+        assert_eq!(option(read, "token", "absent"), "--absent");
+        assert_eq!(option(read, "refs/heads/main", "1a"), "");
+        assert_eq!(option(read, "docs/a.md", "2.0"), "");
+        assert_eq!(option(ProofMethod::Judgement, "a", "yes"), "--note TEXT");
+    }
+}

@@ -1,0 +1,353 @@
+//! Proposes a change to the organism, or an external effect other than landing a commit.
+//!
+//! ```text
+//!   change, current rules ─▶ payload ─▶ FreezeIntent ─▶ intent ─▶ redlatch approve, or the quorum
+//! ```
+//!
+//! An organism is one installation of redlatch, with its nodes, its keys and its rules. The journal carries out a
+//! change to it; an enrolled effector carries out an external effect.
+//!
+//! The action and the current mode determine who decides: persons, a policy or the verifiers. The answer says which.
+
+mod change;
+mod constitution;
+
+pub mod parse;
+pub mod subject;
+pub mod verifiers;
+
+use std::path::{Path, PathBuf};
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::decide::names_every_ground;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file;
+use redlatch_link::nodes::CallError;
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::records::{
+    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, ClientIdentityV1,
+    ExternalResource, GrantPayload, HumanKeyV1, KeyPayload, Mode, ModePayload, PromotionPayload,
+    ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
+};
+use redlatch_types::{
+    AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, SubjectId,
+};
+
+use crate::answer::Proposed;
+use crate::client::Client;
+use crate::client::request::Content;
+use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::follow_up::{Answered, FollowUp};
+use crate::in_force::InForce;
+use crate::progress::Reporter;
+use crate::{deciders, intent};
+use subject::Subject;
+
+pub use change::{Change, Promotion, Swap};
+
+/// Lifetime and event id of a proposal.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms {
+    /// How long the proposal is valid, in seconds of state time.
+    pub ttl: u64,
+    /// Event id of an earlier attempt: get its outcome instead of proposing again.
+    pub event_id: Option<EventId>,
+}
+
+impl Default for Terms {
+    fn default() -> Terms {
+        Terms {
+            ttl: 86_400,
+            event_id: None,
+        }
+    }
+}
+
+/// The proposed action, and its executor if the caller named one.
+pub type Action = (ActionPayload, Option<SubjectId>);
+
+impl Client {
+    /// Proposes a change, and says who decides on it.
+    ///
+    /// # Errors
+    /// [`Failure`] if the change is not valid, if the journal refuses it, or if no node answers.
+    pub async fn propose(
+        &self,
+        change: &Change,
+        terms: Terms,
+    ) -> Result<Answered<Proposed>, Failure> {
+        let client = &self.for_call().await?;
+        let action = async |in_force: &InForce| {
+            let now = client.signed_status().await?.record().state_time;
+            payload(change, in_force, now, client.reporter())
+        };
+        propose_action(client, change.content(), action, terms).await
+    }
+}
+
+/// Freezes an action that [`Change`] does not have. `action` builds it from the current rules. If the same event id was
+/// already used, returns the first outcome instead, whatever the current rules are.
+///
+/// # Errors
+/// [`Failure`], also if the journal refuses the action.
+pub async fn propose_action(
+    client: &Client,
+    content: Content,
+    action: impl AsyncFnOnce(&InForce) -> Result<Action, Failure>,
+    terms: Terms,
+) -> Result<Answered<Proposed>, Failure> {
+    let answer = freeze(client, content, action, terms).await;
+    answer.map_err(|it| client.with_event_id(it))
+}
+
+async fn freeze(
+    client: &Client,
+    content: Content,
+    action: impl AsyncFnOnce(&InForce) -> Result<Action, Failure>,
+    terms: Terms,
+) -> Result<Answered<Proposed>, Failure> {
+    let (signer, in_force) = client.signer().await?;
+    let digest = content.digest()?;
+    let (request, first) = client.request(&signer, terms.event_id, digest).await?;
+    let submitted = match first {
+        Some(first) => first,
+        None => {
+            let (payload, executor) = action(&in_force).await?;
+            for text in deciders::notes(&in_force, &payload) {
+                client.reporter().notice(text);
+            }
+            let now = client.signed_status().await?.record().state_time;
+            let proposed = intent::proposal(&signer, &in_force, payload, executor, now)?;
+            intent::submit(client, &signer, proposed, &request, terms.ttl).await?
+        }
+    };
+    let digest = match submitted.accepted().map_err(refused)? {
+        Accepted::Frozen(digest) => digest,
+        other => return Err(unexpected_answer(&other)),
+    };
+    let variant = variant(client, digest).await?;
+    let answer = Proposed {
+        intent: digest,
+        decided_by: variant.to_string(),
+        event_id: request.event,
+    };
+    let next = FollowUp::Approve {
+        intent: digest,
+        others: 0,
+        kind: client.genesis.kind,
+    };
+    let next = (variant == AuthorityVariant::Human).then_some(next);
+    Ok(Answered { answer, next })
+}
+
+/// Who decides the frozen intent, according to the journal.
+async fn variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVariant, Failure> {
+    let absent = || CallError::Absent(format!("the freeze of {digest}"));
+    let (_, bytes) = client.leaf(&IndexKey::Frozen(digest)).await?;
+    match Event::from_canonical(&bytes) {
+        Ok(Event::Frozen(_, _, intent, _)) => Ok(intent.required_authority_variant),
+        _ => Err(absent().into()),
+    }
+}
+
+fn payload(
+    change: &Change,
+    in_force: &InForce,
+    now: u64,
+    reporter: &Reporter,
+) -> Result<Action, Failure> {
+    let grant = |it| ActionPayload::GrantChange(Box::new(it));
+    let subject = |it| ActionPayload::SubjectChange(Box::new(it));
+    let key = |it| ActionPayload::KeyChange(Box::new(it));
+    let seats = || in_force.roster.verifiers.clone();
+    let payload = match change {
+        Change::Mode {
+            mode,
+            evidence,
+            rollback_plan,
+        } => ActionPayload::ModeActivate(activation(*mode, evidence, rollback_plan)?),
+        Change::PromoteGrant(it) => grant(GrantPayload::Promote(PromotionPayload {
+            dataset_digest: digest_of(&it.dataset)?,
+            rollback_digest: digest_of(&it.rollback_plan)?,
+            grant: promoted(it, in_force, now, reporter)?,
+            replaces_optional: it.replaces,
+        })),
+        Change::DemoteGrant(id, tier) => grant(GrantPayload::Demote(*id, *tier)),
+        Change::RevokeGrant(id) => grant(GrantPayload::Revoke(*id)),
+        Change::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
+        Change::RotateSubject(it) => subject(SubjectPayload::Rotate(rotated(it, in_force, now)?)),
+        Change::RevokeSubject(id) => subject(SubjectPayload::Revoke(id.clone())),
+        Change::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
+        Change::RotateKey(id, file) => key(KeyPayload::Rotate(*id, key_record(file)?)),
+        Change::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
+        Change::Constitution(file) => {
+            let constitution = constitution::edited(file, &in_force.constitution, now, reporter)?;
+            ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }))
+        }
+        Change::Reset { cause, grounds } => {
+            ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?)
+        }
+        Change::Resolve(it) => ActionPayload::ResolveEffect(it.clone()),
+        Change::Release(it) => return swap(it, ActionPayload::ReleasePromote),
+        Change::BlockRatify(it) => return swap(it, ActionPayload::BlockRatify),
+        Change::BlockArchive(it) => return swap(it, ActionPayload::BlockArchive),
+        Change::Effect(it) => return swap(it, ActionPayload::ExternalEffect),
+        Change::NewQuorumKey => ActionPayload::VerifierSetChange(seats()),
+        Change::ReplaceVerifier(it) => {
+            ActionPayload::VerifierSetChange(verifiers::replaced(seats(), it)?)
+        }
+    };
+    Ok((payload, None))
+}
+
+fn swap(swap: &Swap, action: impl FnOnce(SwapPayload) -> ActionPayload) -> Result<Action, Failure> {
+    let payload = SwapPayload {
+        resource: ExternalResource {
+            realm: swap.realm.clone(),
+            path: text("--path", &swap.path)?,
+        },
+        old: swap.old.clone(),
+        new: swap.new.clone(),
+    };
+    Ok((action(payload), swap.executor.clone()))
+}
+
+fn activation(
+    mode: Mode,
+    evidence: &[PathBuf],
+    rollback_plan: &Path,
+) -> Result<ModePayload, Failure> {
+    let evidence = evidence.iter().map(|it| digest_of(it));
+    let mut evidence: Vec<Digest> = evidence.collect::<Result<_, _>>()?;
+    evidence.sort();
+    Ok(ModePayload {
+        mode,
+        activates_at: 0,
+        gate_receipts_digest: Digest::of(&evidence.to_canonical()),
+        rollback_plan_digest: digest_of(rollback_plan)?,
+    })
+}
+
+fn rotated(new: &Subject, in_force: &InForce, now: u64) -> Result<ClientIdentityV1, Failure> {
+    let mut subjects = in_force.subjects.iter();
+    let current = subjects.find(|it| it.subject_id == new.subject);
+    let current = current.ok_or_else(|| usage(&format!("no subject is named {}", new.subject)))?;
+    Ok(new.record(Some(current), now))
+}
+
+fn text(what: &str, value: &str) -> Result<Text, Failure> {
+    Text::new(value).map_err(|error| Failure::new(ExitCode::Usage, format!("{what}: {error}")))
+}
+
+/// SHA-256 of a file.
+fn digest_of(path: &Path) -> Result<Digest, Failure> {
+    Ok(file::digest_file(path)?)
+}
+
+/// Builds a first grant, or a copy of an existing grant with the next tier.
+fn promoted(
+    promotion: &Promotion,
+    in_force: &InForce,
+    now: u64,
+    reporter: &Reporter,
+) -> Result<AutonomyGrantV1, Failure> {
+    let expires_at = now.saturating_add(promotion.life.saturating_mul(1_000));
+    if let Some(replaced) = &promotion.replaces {
+        let mut grants = in_force.grants.iter().map(|(grant, _)| grant);
+        let old = grants
+            .find(|grant| grant.id() == *replaced)
+            .ok_or_else(|| usage("--replaces is not the id of an existing grant"))?;
+        let next = Tier::ALL.iter().copied().find(|tier| *tier > old.max_tier);
+        return Ok(AutonomyGrantV1 {
+            max_tier: next.ok_or_else(|| usage("the grant already has the highest tier, A5"))?,
+            promotion_receipt_id: Digest::ZERO,
+            issued_at: now,
+            expires_at,
+            ..old.clone()
+        });
+    }
+    let known = in_force
+        .grants
+        .iter()
+        .flat_map(|(it, _)| &it.resource_environment_scope);
+    if let Some(flaw) = parse::flaws(&promotion.resources, &promotion.actions, known).first() {
+        return Err(usage(&format!("--resource {flaw}")));
+    }
+    let lists = [
+        ("--action", promotion.actions.len()),
+        ("--risk", promotion.risks.len()),
+        ("--resource", promotion.resources.len()),
+    ];
+    for (option, _) in lists.iter().filter(|(_, count)| *count == 0) {
+        reporter.notice(format!(
+            "warning: without {option} this grant allows nothing"
+        ));
+    }
+    let subject = promotion.subject.clone();
+    Ok(AutonomyGrantV1 {
+        subject_id: subject.ok_or_else(|| usage("--subject is missing"))?,
+        role_id: promotion.role.clone(),
+        mode: promotion.mode.unwrap_or(in_force.epoch.active_mode),
+        max_tier: promotion.tier,
+        action_classes: promotion.actions.clone(),
+        risk_domains: promotion.risks.clone(),
+        resource_environment_scope: promotion.resources.clone(),
+        budget: promotion.budget,
+        promotion_receipt_id: Digest::ZERO,
+        issued_at: now,
+        expires_at,
+        constitution_epoch: in_force.constitution.constitution_epoch,
+        autonomy_epoch: AutonomyEpoch(in_force.epoch.autonomy_epoch.0 + 1),
+        delegate_subject_ids: Vec::new(),
+    })
+}
+
+/// Reads the public record of a person's key.
+///
+/// # Errors
+/// [`Failure`] if the file cannot be read, or has no such record.
+pub fn key_record(path: &Path) -> Result<HumanKeyV1, Failure> {
+    let bytes = file::read_file(path)?;
+    HumanKeyV1::from_canonical(&bytes).map_err(|error| {
+        let text = format!("{} is not the record of a key: {error}", path.display());
+        Failure::new(ExitCode::Usage, text)
+    })
+}
+
+fn reset(
+    cause: &str,
+    grounds: &[u64],
+    in_force: &InForce,
+    reporter: &Reporter,
+) -> Result<ResetPayload, Failure> {
+    let mut numbers: Vec<GroundNumber> = match grounds {
+        [] => in_force.grounds.iter().map(|it| it.number).collect(),
+        named => named.iter().map(|it| GroundNumber(*it)).collect(),
+    };
+    numbers.sort();
+    numbers.dedup();
+    if numbers.is_empty() {
+        return Err(Failure::new(
+            ExitCode::Usage,
+            "there is nothing to reset: nothing is frozen",
+        ));
+    }
+    let cause = text("--cause", cause)?;
+    if cause.as_str().trim().is_empty() {
+        return Err(Failure::new(
+            ExitCode::Usage,
+            "--cause is empty: say what went wrong and how it was repaired",
+        ));
+    }
+    let reset = ResetPayload {
+        grounds: numbers,
+        cause,
+    };
+    if !names_every_ground(in_force.grounds.iter(), &reset) {
+        reporter.notice(
+            "warning: the journal will not carry out this reset. Name only grounds in force, and all that share a \
+             scope with them: redlatch governance lists them",
+        );
+    }
+    Ok(reset)
+}

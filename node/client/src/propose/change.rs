@@ -1,0 +1,189 @@
+//! What a client can propose.
+
+use std::path::PathBuf;
+
+use redlatch_types::records::{ActionClass, Mode, ResolvePayload, ResourceScope, RiskClass, Tier};
+use redlatch_types::{Bytes, GrantId, HumanKeyId, Name, SubjectId};
+
+use super::parse;
+use super::subject::Subject;
+use super::verifiers::Replace;
+use crate::client::request::Content;
+
+/// A change to the organism, or an external effect. Files count with their content.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Change {
+    /// Activate a mode.
+    Mode {
+        /// The mode.
+        mode: Mode,
+        /// Files that prove that the mode was tested.
+        evidence: Vec<PathBuf>,
+        /// File that describes how to return to the previous mode.
+        rollback_plan: PathBuf,
+    },
+    /// Give a first grant, or raise an existing grant by one tier.
+    PromoteGrant(Box<Promotion>),
+    /// Lower a grant to this tier.
+    DemoteGrant(GrantId, Tier),
+    /// Revoke a grant.
+    RevokeGrant(GrantId),
+    /// Enrol a new subject.
+    EnrolSubject(Subject),
+    /// Replace the key and the scopes of a subject.
+    RotateSubject(Subject),
+    /// Revoke a subject permanently.
+    RevokeSubject(SubjectId),
+    /// Enrol the person's key whose public record is in this file.
+    EnrolKey(PathBuf),
+    /// Replace a person's key with the one whose public record is in this file.
+    RotateKey(HumanKeyId, PathBuf),
+    /// Revoke a person's key permanently.
+    RevokeKey(HumanKeyId),
+    /// Replace the constitution with this file, an edited answer of [`Client::constitution`](crate::Client::constitution).
+    Constitution(PathBuf),
+    /// Reopen what a stop or an act of the root has frozen.
+    Reset {
+        /// What went wrong, and how it was repaired.
+        cause: String,
+        /// Numbers of the grounds. Empty means all.
+        grounds: Vec<u64>,
+    },
+    /// Record how a claimed effect or a rollback ended, if its executor does not know.
+    Resolve(ResolvePayload),
+    /// Promote a release to a channel.
+    Release(Swap),
+    /// Ratify a block.
+    BlockRatify(Swap),
+    /// Archive a block.
+    BlockArchive(Swap),
+    /// Any other effect that an enrolled effector carries out.
+    Effect(Swap),
+    /// Let the four verifiers create a new key.
+    NewQuorumKey,
+    /// Replace a verifier. The four verifiers then create a new key.
+    ReplaceVerifier(Replace),
+}
+
+/// A first grant (tier A1 at most), or the next tier of an existing one.
+#[derive(Clone, Debug)]
+pub struct Promotion {
+    /// Subject that gets the grant. Not needed with `replaces`.
+    pub subject: Option<SubjectId>,
+    /// Id of an existing grant to raise by one tier. Everything else in it stays the same.
+    pub replaces: Option<GrantId>,
+    /// Role of the subject, for information only.
+    pub role: Name,
+    /// Classes of actions that the grant allows.
+    pub actions: Vec<ActionClass>,
+    /// Classes of risks that the grant allows.
+    pub risks: Vec<RiskClass>,
+    /// Resources that the grant covers.
+    pub resources: Vec<ResourceScope>,
+    /// Mode in which the grant applies. Default: the current mode.
+    pub mode: Option<Mode>,
+    /// Tier of a first grant.
+    pub tier: Tier,
+    /// How many actions may be committed under the grant.
+    pub budget: u64,
+    /// How long the grant is valid, in seconds of state time.
+    pub life: u64,
+    /// File with the data that justifies the promotion.
+    pub dataset: PathBuf,
+    /// File that describes how to take the promotion back.
+    pub rollback_plan: PathBuf,
+}
+
+/// Changes the head of an external resource from `old` to `new`.
+#[derive(Clone, Debug)]
+pub struct Swap {
+    /// Environment or system that contains the resource.
+    pub realm: Name,
+    /// Name of the resource in its realm.
+    pub path: String,
+    /// Current head of the resource. Empty if the resource must not exist yet.
+    pub old: Bytes,
+    /// New head of the resource.
+    pub new: Bytes,
+    /// Effector that carries out the change. Not needed if the realm has only one.
+    pub executor: Option<SubjectId>,
+}
+
+impl Change {
+    /// What the change asks for.
+    pub fn content(&self) -> Content {
+        let of = Content::of;
+        match self {
+            Change::Mode {
+                mode,
+                evidence,
+                rollback_plan,
+            } => of("propose mode")
+                .text("mode", mode)
+                .files("evidence", evidence)
+                .files("rollback_plan", [rollback_plan]),
+            Change::PromoteGrant(it) => it.content(),
+            Change::DemoteGrant(grant, tier) => of("propose grant demote")
+                .text("grant", grant)
+                .text("tier", tier),
+            Change::RevokeGrant(grant) => of("propose grant revoke").text("grant", grant),
+            Change::EnrolSubject(it) => it.content("propose subject enrol"),
+            Change::RotateSubject(it) => it.content("propose subject rotate"),
+            Change::RevokeSubject(subject) => of("propose subject revoke").text("subject", subject),
+            Change::EnrolKey(file) => of("propose key enrol").files("file", [file]),
+            Change::RotateKey(key, file) => of("propose key rotate")
+                .text("key", key)
+                .files("file", [file]),
+            Change::RevokeKey(key) => of("propose key revoke").text("key", key),
+            Change::Constitution(file) => of("propose constitution").files("file", [file]),
+            Change::Reset { cause, grounds } => of("propose reset")
+                .text("cause", cause)
+                .texts("grounds", grounds),
+            Change::Resolve(it) => of("propose resolve")
+                .text("transaction", it.transaction_id)
+                .text("outcome", it.outcome)
+                .unless("head", hex::encode(&it.observed_head.0), ""),
+            Change::Release(it) => it.content("propose release"),
+            Change::BlockRatify(it) => it.content("propose block-ratify"),
+            Change::BlockArchive(it) => it.content("propose block-archive"),
+            Change::Effect(it) => it.content("propose effect"),
+            Change::NewQuorumKey => of("key dkg"),
+            Change::ReplaceVerifier(it) => of("key replace")
+                .text("verifier", &it.verifier)
+                .text("vote_key", it.vote_key)
+                .text("witness_key", it.witness_key)
+                .texts("name", &it.name)
+                .texts("domain", &it.domain),
+        }
+    }
+}
+
+impl Promotion {
+    fn content(&self) -> Content {
+        Content::of("propose grant promote")
+            .texts("subject", &self.subject)
+            .texts("replaces", self.replaces)
+            .unless("role", &self.role, "developer")
+            .texts("actions", &self.actions)
+            .texts("risks", &self.risks)
+            .texts("resources", self.resources.iter().map(parse::written))
+            .texts("mode", self.mode)
+            .unless("tier", self.tier, "A1")
+            .unless("budget", self.budget, "100")
+            .unless("life", self.life, "2592000")
+            .files("dataset", [&self.dataset])
+            .files("rollback_plan", [&self.rollback_plan])
+    }
+}
+
+impl Swap {
+    fn content(&self, command: &'static str) -> Content {
+        Content::of(command)
+            .text("realm", &self.realm)
+            .text("path", &self.path)
+            .unless("old", hex::encode(&self.old.0), "")
+            .text("new", hex::encode(&self.new.0))
+            .texts("executor", &self.executor)
+    }
+}

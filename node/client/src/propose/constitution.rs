@@ -1,0 +1,336 @@
+//! The constitution as an editable file: printed by `redlatch constitution`, read by `redlatch propose constitution`.
+//!
+//! The file contains only what an amendment may change. Epoch, previous digest and kernel are taken from the current
+//! constitution. The verifiers come from the roster.
+
+use std::path::Path;
+
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::text::pasted_id;
+use redlatch_types::records::{
+    ActionClass, ConstitutionV1, Mode, PolicyClauseV1, RelyingPartyV1, ResourceScope, RiskClass,
+    Text,
+};
+use redlatch_types::{Digest, Name, PublicKey};
+use serde::{Deserialize, Serialize};
+
+use super::parse;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::progress::Reporter;
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Edited {
+    /// State time in milliseconds after which no autonomous action is allowed. If absent, there is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_at: Option<u64>,
+    allowed_autonomy_modes: Vec<String>,
+    human_approvals_required: u64,
+    quorum_threshold: u64,
+    minimum_failure_domains: u64,
+    quorum_signature_required: bool,
+    webauthn_rp_id: String,
+    webauthn_origins: Vec<String>,
+    objectives_non_goals: Vec<String>,
+    amendment_rules: Vec<String>,
+    /// Refs on which only missions land, as realm:path-prefix.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    mission_refs: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    relying_parties: Vec<RelyingParty>,
+    #[serde(default)]
+    policy_clauses: Vec<Clause>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Clause {
+    name: String,
+    actions: Vec<String>,
+    risks: Vec<String>,
+    /// As realm:path-prefix.
+    resources: Vec<String>,
+    required_gates: Vec<String>,
+    /// Public keys, hexadecimal.
+    runners: Vec<String>,
+}
+
+/// A relying party in addition to the first one.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RelyingParty {
+    rp_id: String,
+    origins: Vec<String>,
+}
+
+impl Client {
+    /// The current constitution, as the file that a proposal of an amendment reads.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn constitution(&self) -> Result<String, Failure> {
+        let client = &self.for_call().await?;
+        let in_force = client.in_force().await?;
+        Ok(config::print(&Edited::of(&in_force.constitution))?)
+    }
+}
+
+/// Reads an edited file and returns the successor of the current constitution.
+///
+/// # Errors
+/// [`Failure`] that names the invalid value.
+pub(super) fn edited(
+    path: &Path,
+    current: &ConstitutionV1,
+    now: u64,
+    reporter: &Reporter,
+) -> Result<ConstitutionV1, Failure> {
+    let usage = |what: String| Failure::new(ExitCode::Usage, format!("{}: {what}", path.display()));
+    let edited: Edited = config::load(&Sources::none().file(path))?;
+    let next = edited.apply(current, now).map_err(usage)?;
+    // A prefix that is already in force must not block another amendment.
+    let in_force = flaws(current);
+    for flaw in flaws(&next) {
+        if !in_force.contains(&flaw) {
+            return Err(usage(flaw));
+        }
+        reporter.notice(format!("warning: {flaw}"));
+    }
+    Ok(next)
+}
+
+/// Says which prefixes of a constitution match nothing.
+fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
+    let (reserved, clauses) = (&constitution.mission_refs, &constitution.policy_clauses);
+    let known = || {
+        clauses
+            .iter()
+            .flat_map(|it| &it.resource_environment_scope)
+            .chain(reserved)
+    };
+    let of_missions = parse::flaws(reserved, &[ActionClass::Land], known());
+    let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));
+    let of_clauses = clauses.iter().flat_map(|clause| {
+        let flaws = parse::flaws(
+            &clause.resource_environment_scope,
+            &clause.action_classes,
+            known(),
+        );
+        flaws
+            .into_iter()
+            .map(|it| format!("clause {}: {it}", clause.clause_id))
+    });
+    of_missions.chain(of_clauses).collect()
+}
+
+impl Edited {
+    fn of(constitution: &ConstitutionV1) -> Edited {
+        let spec = &constitution.independence_spec;
+        Edited {
+            expires_at: constitution.expires_at_optional,
+            allowed_autonomy_modes: texts_of(&constitution.allowed_autonomy_modes),
+            human_approvals_required: constitution.human_approvals_required,
+            quorum_threshold: spec.quorum_threshold,
+            minimum_failure_domains: spec.minimum_failure_domains,
+            quorum_signature_required: constitution.quorum_signature_required,
+            webauthn_rp_id: constitution.webauthn_rp_id.to_string(),
+            webauthn_origins: texts_of(&constitution.webauthn_origins),
+            objectives_non_goals: texts_of(&constitution.objectives_non_goals),
+            amendment_rules: texts_of(&constitution.amendment_rules),
+            policy_clauses: constitution.policy_clauses.iter().map(Clause::of).collect(),
+            relying_parties: constitution
+                .relying_parties
+                .iter()
+                .map(RelyingParty::of)
+                .collect(),
+            mission_refs: scopes_of(&constitution.mission_refs),
+        }
+    }
+
+    fn apply(&self, current: &ConstitutionV1, now: u64) -> Result<ConstitutionV1, String> {
+        let mut next = current.clone();
+        next.constitution_epoch = current.constitution_epoch.next();
+        next.previous_constitution_digest = current.digest();
+        next.old_runtime_approval_digest = Digest::ZERO;
+        next.effective_at = now;
+        next.expires_at_optional = self.expires_at;
+        next.allowed_autonomy_modes = read::<Mode>(&self.allowed_autonomy_modes)?;
+        next.human_approvals_required = self.human_approvals_required;
+        next.independence_spec.quorum_threshold = self.quorum_threshold;
+        next.independence_spec.minimum_failure_domains = self.minimum_failure_domains;
+        next.quorum_signature_required = self.quorum_signature_required;
+        next.webauthn_rp_id = text(&self.webauthn_rp_id)?;
+        next.webauthn_origins = texts(&self.webauthn_origins)?;
+        next.objectives_non_goals = texts(&self.objectives_non_goals)?;
+        next.amendment_rules = texts(&self.amendment_rules)?;
+        let clauses = self.policy_clauses.iter().map(Clause::read);
+        next.policy_clauses = clauses.collect::<Result<_, _>>()?;
+        let relying_parties = self.relying_parties.iter().map(RelyingParty::read);
+        next.relying_parties = relying_parties.collect::<Result<_, _>>()?;
+        let mission_refs = self.mission_refs.iter().map(|it| parse::scope(it));
+        next.mission_refs = mission_refs.collect::<Result<_, _>>()?;
+        Ok(next)
+    }
+}
+
+impl Clause {
+    fn of(clause: &PolicyClauseV1) -> Clause {
+        Clause {
+            name: clause.clause_id.to_string(),
+            actions: texts_of(&clause.action_classes),
+            risks: texts_of(&clause.risk_domains),
+            resources: scopes_of(&clause.resource_environment_scope),
+            required_gates: texts_of(&clause.required_gates),
+            runners: clause.runners.iter().map(|it| hex::encode(it.0)).collect(),
+        }
+    }
+
+    fn read(&self) -> Result<PolicyClauseV1, String> {
+        let scopes = self.resources.iter().map(|it| parse::scope(it));
+        let runners = self.runners.iter().map(|it| public_key(it));
+        Ok(PolicyClauseV1 {
+            clause_id: self
+                .name
+                .parse()
+                .map_err(|error| about(&self.name, &error))?,
+            action_classes: read::<ActionClass>(&self.actions)?,
+            risk_domains: read::<RiskClass>(&self.risks)?,
+            resource_environment_scope: scopes.collect::<Result<Vec<ResourceScope>, _>>()?,
+            required_gates: read::<Name>(&self.required_gates)?,
+            runners: runners.collect::<Result<Vec<PublicKey>, _>>()?,
+        })
+    }
+}
+
+impl RelyingParty {
+    fn of(party: &RelyingPartyV1) -> RelyingParty {
+        RelyingParty {
+            rp_id: party.rp_id.to_string(),
+            origins: texts_of(&party.origins),
+        }
+    }
+
+    fn read(&self) -> Result<RelyingPartyV1, String> {
+        Ok(RelyingPartyV1 {
+            rp_id: text(&self.rp_id)?,
+            origins: texts(&self.origins)?,
+        })
+    }
+}
+
+fn scopes_of(scopes: &[ResourceScope]) -> Vec<String> {
+    scopes.iter().map(parse::written).collect()
+}
+
+fn texts_of<T: ToString>(values: &[T]) -> Vec<String> {
+    values.iter().map(ToString::to_string).collect()
+}
+
+fn read<T: std::str::FromStr>(values: &[String]) -> Result<Vec<T>, String>
+where
+    T::Err: std::fmt::Display,
+{
+    let one = |word: &String| word.parse().map_err(|error| about(word, &error));
+    values.iter().map(one).collect()
+}
+
+fn text(value: &str) -> Result<Text, String> {
+    Text::new(value).map_err(|error| about(value, &error))
+}
+
+fn texts(values: &[String]) -> Result<Vec<Text>, String> {
+    values.iter().map(|it| text(it)).collect()
+}
+
+fn about(value: &str, error: &dyn std::fmt::Display) -> String {
+    format!("{value:?}: {error}")
+}
+
+fn public_key(text: &str) -> Result<PublicKey, String> {
+    let pasted = pasted_id(text);
+    let key = pasted.as_deref().unwrap_or(text).parse::<PublicKey>();
+    key.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_link::file::{self, Access};
+
+    use super::*;
+
+    fn current() -> ConstitutionV1 {
+        let made = redlatch_kit::development_genesis();
+        made.constitution
+    }
+
+    #[test]
+    fn an_unchanged_file_keeps_the_rules_and_raises_the_epoch() {
+        let current = current();
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("constitution.toml");
+        let printed = config::print(&Edited::of(&current)).expect("printed");
+        file::create_file(&file, printed.as_bytes(), Access::Public).expect("written");
+        let next = edited(&file, &current, 7, &Reporter::default()).expect("read");
+        assert_eq!(next.constitution_epoch, current.constitution_epoch.next());
+        assert_eq!(next.previous_constitution_digest, current.digest());
+        assert_eq!(Edited::of(&next), Edited::of(&current));
+    }
+
+    #[test]
+    fn keeps_relying_parties() {
+        let current = current();
+        let mut edited = Edited::of(&current);
+        edited.relying_parties.push(RelyingParty {
+            rp_id: "ops.example".into(),
+            origins: vec!["https://ops.example".into()],
+        });
+        let printed = config::print(&edited).expect("printed");
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("constitution.toml");
+        file::create_file(&file, printed.as_bytes(), Access::Public).expect("written");
+        let next = super::edited(&file, &current, 0, &Reporter::default()).expect("read");
+        assert_eq!(Edited::of(&next).relying_parties, edited.relying_parties);
+    }
+
+    #[test]
+    fn keeps_clauses_and_lists_valid_words_after_an_unknown_one() {
+        let current = current();
+        let mut edited = Edited::of(&current);
+        edited.policy_clauses.push(Clause {
+            name: "tested".into(),
+            actions: vec!["land".into()],
+            risks: vec!["low".into()],
+            resources: vec!["demo:refs/heads/".into()],
+            required_gates: vec!["tests".into()],
+            runners: vec!["11".repeat(32)],
+        });
+        let next = edited.apply(&current, 0).expect("read");
+        assert_eq!(Edited::of(&next).policy_clauses, edited.policy_clauses);
+        edited.policy_clauses[0].actions = vec!["fly".into()];
+        let fault = edited.apply(&current, 0).expect_err("unknown");
+        assert!(
+            fault.contains("\"fly\"") && fault.contains("land"),
+            "{fault}"
+        );
+    }
+
+    #[test]
+    fn refuses_a_new_prefix_that_matches_nothing_but_not_one_in_force() {
+        let current = current();
+        let mut typed = Edited::of(&current);
+        typed.mission_refs = vec!["demo:main".into()];
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("constitution.toml");
+        std::fs::write(&file, config::print(&typed).expect("printed")).expect("written");
+        let failure =
+            edited(&file, &current, 0, &Reporter::default()).expect_err("it reserves nothing");
+        assert!(
+            failure.text.ends_with("write \"demo:refs/heads/main\""),
+            "{failure}"
+        );
+        let flawed = typed.apply(&current, 0).expect("read");
+        edited(&file, &flawed, 0, &Reporter::default()).expect("only a warning");
+    }
+}

@@ -1,0 +1,57 @@
+//! A subject that is enrolled, or that gets a new key.
+
+use redlatch_types::records::{ActorKind, ClientIdentityV1, Text};
+use redlatch_types::{Digest, Name, PublicKey, SubjectId};
+
+use crate::client::request::Content;
+
+/// A subject with its key.
+#[derive(Clone, Debug)]
+pub struct Subject {
+    /// Name of the subject.
+    pub subject: SubjectId,
+    /// The subject's Ed25519 public key.
+    pub key: PublicKey,
+    /// Kind of subject. A rotation keeps the current kind.
+    pub kind: ActorKind,
+    /// Realms in which the subject may act. A rotation without any keeps the current realms.
+    pub scopes: Vec<Name>,
+    /// The person who owns this client. Without it, a subject of kind `human` is a new person with a voice.
+    pub person: Option<SubjectId>,
+}
+
+impl Subject {
+    pub(super) fn content(&self, command: &'static str) -> Content {
+        Content::of(command)
+            .text("subject", &self.subject)
+            .text("key", self.key)
+            .unless("kind", self.kind, "agent")
+            .texts("scopes", &self.scopes)
+            .texts("person", &self.person)
+    }
+
+    /// The subject's record. A subject that takes the place of `current` keeps its kind and its person, and also its
+    /// realms if no others are named.
+    pub fn record(&self, current: Option<&ClientIdentityV1>, now: u64) -> ClientIdentityV1 {
+        let mut record = ClientIdentityV1 {
+            subject_id: self.subject.clone(),
+            actor_kind: self.kind,
+            public_key: self.key,
+            app_host_identity: Text::lossy("redlatch propose"),
+            enrollment_evidence: Digest::of(&self.key.0),
+            scopes: self.scopes.clone(),
+            issuer: self.subject.clone(),
+            created_at: now,
+            revoked_at_optional: None,
+            person_optional: self.person.clone(),
+        };
+        if let Some(current) = current {
+            record.actor_kind = current.actor_kind;
+            record.person_optional.clone_from(&current.person_optional);
+            if self.scopes.is_empty() {
+                record.scopes.clone_from(&current.scopes);
+            }
+        }
+        record
+    }
+}

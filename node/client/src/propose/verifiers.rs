@@ -1,0 +1,109 @@
+//! Proposals about the key that the four verifiers hold together.
+//!
+//! ```text
+//!   dkg, replace ─▶ approve ─▶ in force: new roster epoch, the old quorum key is void
+//!                                └─▶ all four verifiers restart ─▶ key ceremony ─▶ four confirmations: the new key
+//! ```
+//!
+//! A client only proposes a new key. In every mode, persons decide on it. Then the verifiers create the key among
+//! themselves. Until it is confirmed there is no key, so the verifiers cannot decide anything.
+
+use redlatch_link::exit::ExitCode;
+use redlatch_types::records::RosterVerifier;
+use redlatch_types::{FailureDomain, PublicKey, VerifierId};
+
+use crate::failure::Failure;
+
+/// A new verifier for an existing seat, or new keys for a verifier that lost its key share.
+#[derive(Clone, Debug)]
+pub struct Replace {
+    /// Name of the verifier to replace.
+    pub verifier: VerifierId,
+    /// Public key for the new verifier's votes.
+    pub vote_key: PublicKey,
+    /// Public key for the new verifier's witness signatures.
+    pub witness_key: PublicKey,
+    /// Name of the new verifier. Default: the old name.
+    pub name: Option<VerifierId>,
+    /// Failure domain of the new verifier. Default: the old one.
+    pub domain: Option<FailureDomain>,
+}
+
+/// Replaces the verifier in one seat. The seat keeps its number and its pinned builds and policy.
+pub(super) fn replaced(
+    mut verifiers: Vec<RosterVerifier>,
+    replace: &Replace,
+) -> Result<Vec<RosterVerifier>, Failure> {
+    let names: Vec<String> = verifiers
+        .iter()
+        .map(|it| it.verifier_id.to_string())
+        .collect();
+    let seat = verifiers
+        .iter_mut()
+        .find(|it| it.verifier_id == replace.verifier)
+        .ok_or_else(|| {
+            let text = format!("no verifier in the roster is named {}", replace.verifier);
+            Failure::new(ExitCode::Usage, text).hint(format!("the roster has {}", names.join(", ")))
+        })?;
+    seat.vote_key = replace.vote_key;
+    seat.witness_key = replace.witness_key;
+    if let Some(name) = &replace.name {
+        seat.verifier_id = name.clone();
+    }
+    if let Some(domain) = &replace.domain {
+        seat.failure_domain = domain.clone();
+    }
+    Ok(verifiers)
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::{Digest, SigningKey};
+
+    use super::*;
+
+    fn key(n: u8) -> PublicKey {
+        SigningKey::from_seed([n; 32]).public_key()
+    }
+
+    fn four() -> Vec<RosterVerifier> {
+        let verifier = |n: u8| RosterVerifier {
+            verifier_id: format!("v{n}").parse().expect("a name"),
+            identifier: n.into(),
+            failure_domain: format!("domain-{n}").parse().expect("a name"),
+            vote_key: key(n),
+            witness_key: key(10 + n),
+            builds_digest: Digest::ZERO,
+            policy_digest: Digest::ZERO,
+        };
+        (1..=4).map(verifier).collect()
+    }
+
+    fn replace(verifier: &str) -> Replace {
+        Replace {
+            verifier: verifier.parse().expect("a name"),
+            vote_key: key(21),
+            witness_key: key(22),
+            name: None,
+            domain: None,
+        }
+    }
+
+    #[test]
+    fn replaces_one_verifier_and_keeps_the_others() {
+        let after = replaced(four(), &replace("v2")).expect("replaced");
+        let mut expected = four();
+        (expected[1].vote_key, expected[1].witness_key) = (key(21), key(22));
+        assert_eq!(after, expected);
+        let named = Replace {
+            name: Some("v5".parse().expect("a name")),
+            domain: Some("domain-5".parse().expect("a name")),
+            ..replace("v2")
+        };
+        let after = replaced(four(), &named).expect("replaced");
+        assert_eq!(after[1].verifier_id.as_str(), "v5");
+        assert_eq!(after[1].identifier, 2, "the seat must keep its number");
+        let unknown = replaced(four(), &replace("v9")).expect_err("no verifier has this name");
+        assert_eq!(unknown.code, ExitCode::Usage);
+    }
+}

@@ -1,0 +1,120 @@
+//! Fetches a receipt from the cluster, and verifies one with only two files.
+
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_journal::IndexKey;
+use redlatch_link::text;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::policy::{Policy, RequiredSigners};
+use redlatch_types::receipt::{Receipt, ReceiptError, Verified, verify_for};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Canonical, IntentDigest, LatchNumber, MarkerNumber, TickNumber, proven};
+
+use crate::answer::{EventView, Proof, Valid};
+use crate::client::{Client, TIME_LIMIT_MAX};
+use crate::config::{read_named, read_policy};
+use crate::describe;
+use crate::failure::Failure;
+
+/// The leaf that a receipt is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeafOf {
+    /// The freeze of an intent.
+    Intent(IntentDigest),
+    /// The commit marker with this number.
+    Marker(u64),
+    /// The latch with this number.
+    Latch(u64),
+    /// The tick with this number.
+    Tick(u64),
+    /// Any leaf, by its position.
+    Position(u64),
+}
+
+/// Why a receipt proves nothing.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Rejection {
+    /// The receipt is damaged or forged.
+    #[error("{0}")]
+    Invalid(String),
+    /// The receipt lacks signatures that the trust policy demands.
+    #[error("{0}")]
+    PolicyNotMet(String),
+}
+
+impl Client {
+    /// The receipt of a leaf. Waits at most `wait` until a majority of the nodes has signed it.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal has no such leaf, or if no majority signs it in time.
+    pub async fn receipt(&self, leaf: LeafOf, wait: Duration) -> Result<Proof, Failure> {
+        let client = &self.for_call().await?;
+        let key = |key: IndexKey| At::IndexKey(key.to_bytes());
+        let at = match leaf {
+            LeafOf::Intent(digest) => key(IndexKey::Frozen(digest)),
+            LeafOf::Marker(number) => key(IndexKey::Marker(MarkerNumber(number))),
+            LeafOf::Latch(number) => key(IndexKey::Latch(LatchNumber(number))),
+            LeafOf::Tick(number) => key(IndexKey::Tick(TickNumber(number))),
+            LeafOf::Position(position) => At::Position(position),
+        };
+        let receipt = client.nodes.receipt(at, wait.min(TIME_LIMIT_MAX)).await?;
+        Ok(Proof { receipt })
+    }
+}
+
+/// Verifies the receipt in a file with the trust policy in another one. Asks no node.
+///
+/// # Errors
+/// [`Failure`] if a file cannot be read, or if the policy is not valid. The inner error rejects the receipt.
+pub fn verify(receipt: &Path, policy: &Path) -> Result<Result<Valid, Rejection>, Failure> {
+    let policy = read_policy(policy)?;
+    let bytes = read_named(receipt)?;
+    let invalid = |error| Rejection::Invalid(format!("invalid receipt: {error}"));
+    let text = text::decode(&bytes).map_err(invalid);
+    let verdict = text.and_then(|text| judge(&tidied(&text), &policy));
+    Ok(verdict.map(|(verified, event)| valid(&verified, event.as_ref())))
+}
+
+fn valid(verified: &Verified, event: Option<&Event>) -> Valid {
+    let group = match verified.required_signers {
+        RequiredSigners::Quorum => "quorum",
+        RequiredSigners::Nodes => "nodes",
+    };
+    let seen = rfc3339(verified.time_s.saturating_mul(1_000));
+    Valid {
+        valid: true,
+        proves: "history only".to_owned(),
+        origin: verified.origin.to_string(),
+        position: verified.index.into(),
+        tree_size: verified.size.into(),
+        root: verified.root.to_string(),
+        seen_at: seen,
+        group: group.to_owned(),
+        event_view: event.map_or(EventView::Unknown, describe::event_view),
+    }
+}
+
+/// Removes trailing spaces and empty lines, which mail programs and editors add.
+fn tidied(text: &str) -> String {
+    let lines = text.trim_end().lines();
+    lines
+        .map(|line| line.trim_end().to_owned() + "\n")
+        .collect()
+}
+
+/// What a receipt proves, or why it is rejected.
+pub fn judge(text: &str, policy: &Policy) -> Result<(Verified, Option<Event>), Rejection> {
+    let verdict = Receipt::parse(text.as_bytes())
+        .map_err(ReceiptError::from)
+        .and_then(|receipt| {
+            let event = Event::from_canonical(&receipt.leaf).ok();
+            let required_signers = proven::required_signers(event.as_ref());
+            verify_for(&receipt, policy, required_signers).map(|verified| (verified, event))
+        });
+    verdict.map_err(|error| match error {
+        ReceiptError::Invalid(_) => Rejection::Invalid(error.to_string()),
+        ReceiptError::NotMet(_) => Rejection::PolicyNotMet(error.to_string()),
+    })
+}

@@ -1,0 +1,242 @@
+//! Orders of safety officers and persons to the sentinel, and an overview of all stops.
+//!
+//! ```text
+//!   red raise ─▶ signed order ─▶ sentinel: durable in its outbox ─▶ answered ─▶ nodes: is the scope known?
+//!   red report ─▶ sentinel: readings of what it watches, as the enrolled subject of the certificate
+//!   red show  ─▶ sentinel (outbox) · journal (latches, unproven) · actuator (HOLD, signed)
+//! ```
+//!
+//! A RED is an order to stop. The sentinel keeps it in its outbox, a signed list on disk. The actuator holds (blocks)
+//! the scope, and the journal latches it: from then on, nothing in the scope commits.
+//!
+//! Raising a RED needs only the sentinel. Each order has an id, and the same id always leads to the same RED. So an
+//! order can be repeated safely if its outcome is unknown.
+
+mod report;
+mod scope;
+pub mod show;
+
+use std::time::Duration;
+
+use redlatch_journal::IndexKey;
+use redlatch_link::client_type;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::transport::{self, Failed};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::answer::NoAnswer;
+use redlatch_proto::v1;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_proto::v1::sentinel_client::SentinelClient;
+use redlatch_types::event::Event;
+use redlatch_types::mandate::NegativeVerb;
+use redlatch_types::records::{RaiseOrderV1, RedScope, Text};
+use redlatch_types::{Canonical, Digest, Envelope, EventId};
+use tonic::Status;
+
+use crate::answer::Raised;
+use crate::client::{Client, random};
+use crate::failure::Failure;
+
+/// Pause before an order is sent again.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+type Sentinel = client_type!(SentinelClient);
+
+pub use report::Reading;
+
+/// An order to stop.
+#[derive(Clone, Debug)]
+pub struct Raise {
+    /// What to stop.
+    pub scope: RedScope,
+    /// Reason for the stop, for people.
+    pub reason: String,
+    /// Additional measures. A stop always freezes its scope.
+    pub verbs: Vec<NegativeVerb>,
+    /// Order id of an earlier attempt: repeat that order.
+    pub order_id: Option<Digest>,
+}
+
+impl Client {
+    /// Orders the sentinel to raise RED. Needs no node, so it works while the whole cluster is down.
+    ///
+    /// # Errors
+    /// [`Failure`] if the sentinel refuses the order or does not answer. Its event id is then the id of the order.
+    pub async fn raise_red(&self, request: &Raise) -> Result<Raised, Failure> {
+        raise(&self.clone(), request).await
+    }
+
+    /// A warning if the journal does not know the name in the scope of a RED. `None` also if no node answers at once.
+    pub async fn scope_warning(&self, scope: &RedScope) -> Option<String> {
+        scope::note(&self.clone(), scope).await
+    }
+}
+
+async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
+    if arguments.reason.trim().is_empty() {
+        return Err(
+            Failure::new(ExitCode::Usage, "--reason is empty: an order says why")
+                .hint("describe the reason for the people who will read it"),
+        );
+    }
+    let order_id = arguments.order_id.unwrap_or_else(random);
+    let order = RaiseOrderV1 {
+        order_id,
+        scope: arguments.scope.clone(),
+        verbs: arguments.verbs.clone(),
+        rollback_candidate_plan_digest_optional: rollback_plan(client, arguments).await?,
+        reason: Text::lossy(&arguments.reason),
+    };
+    let repeat = format!("run it again with --order-id {order_id}: this cannot raise a second RED");
+    let raised = submit_order(client, &order).await.map_err(|failure| {
+        // A refused order would be refused again, and a missing key or address stays missing.
+        match failure.code {
+            ExitCode::Unavailable | ExitCode::Indeterminate => Failure {
+                event_id: Some(EventId(order_id)),
+                is_repeat: arguments.order_id.is_some(),
+                ..failure.hint(repeat)
+            },
+            _ => failure,
+        }
+    })?;
+    Ok(Raised {
+        outbox_epoch: raised.into(),
+        order_id: order_id.to_string(),
+        scope: order.scope.to_string(),
+        note: None,
+    })
+}
+
+/// Signs an order with the client's key and sends it to the sentinel. Returns the number of its RED. Asks no node.
+///
+/// # Errors
+/// [`Failure`] if the sentinel refuses the order or does not answer before the deadline. Then the same order can be sent
+/// again, because it cannot raise a second RED.
+pub async fn submit_order(client: &Client, order: &RaiseOrderV1) -> Result<u64, Failure> {
+    // The sentinel follows the journal, so it decides whether the key belongs to an operator or a person.
+    let sealed = Envelope::seal(client.genesis.scope(), &client.key()?, order);
+    let raised = send_order(client, sealed.to_canonical()).await?;
+    Ok(raised.outbox_epoch)
+}
+
+/// Digest of the intent's rollback plan, if rollback is requested. No other plan can be rolled back.
+async fn rollback_plan(client: &Client, arguments: &Raise) -> Result<Option<Digest>, Failure> {
+    if !arguments.verbs.contains(&NegativeVerb::Rollback) {
+        return Ok(None);
+    }
+    let RedScope::Intent(intent) = arguments.scope else {
+        return Err(Failure::new(
+            ExitCode::Usage,
+            "the verb rollback needs --scope intent:DIGEST",
+        )
+        .hint("each intent has its own rollback plan"));
+    };
+    let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
+    let leaf = client.ask(async |left| client.nodes.leaf(at, left).await);
+    let (_, leaf) = leaf.await?;
+    match Event::from_canonical(&leaf) {
+        Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => {
+            Ok(Some(frozen.rollback.digest(&frozen.payload)))
+        }
+        _ => Err(Failure::new(
+            ExitCode::Error,
+            "unexpected leaf from a node instead of the intent's freeze",
+        )),
+    }
+}
+
+/// Sends an order until the sentinel answers or the deadline has passed.
+async fn send_order(client: &Client, order: Vec<u8>) -> Result<v1::RaiseResponse, Failure> {
+    let mut sentinel = sentinel(client)?;
+    // A stop gets the full deadline, however long earlier answers took.
+    let until = Monotonic::now().plus(client.deadline());
+    let mut uncertain = false;
+    loop {
+        let left = until.since(Monotonic::now());
+        let request = v1::RaiseRequest {
+            order: order.clone(),
+        };
+        let failure = match world::timeout(left, sentinel.raise(request)).await {
+            Ok(Ok(answer)) => return Ok(answer.into_inner()),
+            Ok(Err(status)) => {
+                uncertain |=
+                    NoAnswer::of(&status).is_none() && transport::failed(&status) == Failed::CutOff;
+                let failure = failure_of_status(&status);
+                if failure.code == ExitCode::Refused {
+                    return Err(failure);
+                }
+                failure
+            }
+            Err(late) => {
+                uncertain = true;
+                Failure::new(ExitCode::Unavailable, late.to_string())
+            }
+        };
+        if until.since(Monotonic::now()) <= RETRY_PAUSE {
+            let code = if uncertain {
+                ExitCode::Indeterminate
+            } else {
+                ExitCode::Unavailable
+            };
+            return Err(Failure::new(
+                code,
+                format!("no answer from the sentinel: {}", failure.text),
+            ));
+        }
+        world::sleep(RETRY_PAUSE).await;
+    }
+}
+
+fn sentinel(client: &Client) -> Result<Sentinel, Failure> {
+    let link = client.sentinel()?;
+    let sentinel = SentinelClient::with_interceptor(link.channel(), link.interceptor());
+    Ok(sentinel)
+}
+
+/// The failure for a gRPC status from the sentinel or the actuator.
+fn failure_of_status(status: &Status) -> Failure {
+    if let Failed::NotTrusted(reason) = transport::failed(status) {
+        return reason.into();
+    }
+    let text = transport::status_text(status);
+    let refused = matches!(
+        NoAnswer::of(status),
+        Some(NoAnswer::Denied | NoAnswer::Invalid)
+    );
+    if refused {
+        Failure::new(ExitCode::Refused, format!("refused: {text}"))
+    } else {
+        Failure::new(ExitCode::Unavailable, text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_and_prints_every_scope() {
+        let intent = format!("intent:{}", "ab".repeat(32));
+        for text in [
+            intent.as_str(),
+            "mission:m1",
+            "subject:agent",
+            "action:land",
+            "everything",
+        ] {
+            let scope: RedScope = text.parse().unwrap();
+            assert_eq!(scope.to_string(), text);
+        }
+        for bad in ["", "intent:ab", "action:fly", "subject:A", "all", "grant:x"] {
+            assert!(bad.parse::<RedScope>().is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn distinguishes_a_refused_order_from_a_missing_answer() {
+        let denied = failure_of_status(&NoAnswer::Denied.status("unauthorized"));
+        assert_eq!(denied.code, ExitCode::Refused);
+        let stopping = failure_of_status(&NoAnswer::Unavailable.status("stopping"));
+        assert_eq!(stopping.code, ExitCode::Unavailable);
+    }
+}

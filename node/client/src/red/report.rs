@@ -1,0 +1,92 @@
+//! Sends readings of signals to the sentinel.
+
+use std::str::FromStr;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world;
+use redlatch_proto::v1;
+use redlatch_types::Name;
+
+use super::{failure_of_status, sentinel};
+use crate::answer::Readings;
+use crate::client::Client;
+use crate::failure::Failure;
+
+/// The values of a signal since the last report. As text it is NAME=VALUE, or NAME=LOWEST..HIGHEST.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reading {
+    /// The signal.
+    pub name: Name,
+    /// Its lowest value.
+    pub lowest: i64,
+    /// Its highest value.
+    pub highest: i64,
+}
+
+impl FromStr for Reading {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Reading, String> {
+        let (name, values) = text
+            .split_once('=')
+            .ok_or_else(|| format!("{text}: expected NAME=VALUE"))?;
+        let (lowest, highest) = values.split_once("..").unwrap_or((values, values));
+        let number = |value: &str| {
+            let number = value.parse();
+            number.map_err(|error| format!("{text}: {value:?}: {error}"))
+        };
+        Ok(Reading {
+            name: name.parse().map_err(|error| format!("{text}: {error}"))?,
+            lowest: number(lowest)?,
+            highest: number(highest)?,
+        })
+    }
+}
+
+impl Client {
+    /// Reports readings to the sentinel. It raises RED at once if a reading is out of bounds.
+    ///
+    /// # Errors
+    /// [`Failure`] if the sentinel refuses them or does not answer.
+    pub async fn report_readings(&self, readings: &[Reading]) -> Result<Readings, Failure> {
+        let readings = readings.iter().map(|it| v1::Reading {
+            name: it.name.to_string(),
+            lowest: it.lowest,
+            highest: it.highest,
+        });
+        let request = v1::ReportRequest {
+            readings: readings.collect(),
+        };
+        let answer = world::timeout(self.deadline(), sentinel(self)?.report(request)).await;
+        let answer = answer
+            .map_err(|late| {
+                Failure::new(
+                    ExitCode::Unavailable,
+                    format!("no answer from the sentinel: {late}"),
+                )
+            })?
+            .map_err(|status| failure_of_status(&status))?;
+        let reds = answer.into_inner().reds.into_iter();
+        Ok(Readings {
+            reds: reds.map(Into::into).collect(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_single_values_and_ranges() {
+        let read = |text: &str| {
+            let reading = text.parse::<Reading>();
+            reading.map(|it| (it.name.to_string(), it.lowest, it.highest))
+        };
+        assert_eq!(read("load=-5"), Ok(("load".to_owned(), -5, -5)));
+        assert_eq!(read("load=3..70"), Ok(("load".to_owned(), 3, 70)));
+        for bad in ["load", "load=", "load=1.5", "load=1..", "=1", "Load=1"] {
+            assert!(read(bad).is_err(), "{bad}");
+        }
+    }
+}

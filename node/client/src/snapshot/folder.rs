@@ -1,0 +1,332 @@
+//! Reads the folder of a saved journal: its signed head, and its leaves on all processors.
+//!
+//! ```text
+//!   bundle 0 ─▶ thread 0 ─┐
+//!   bundle 1 ─▶ thread 1 ─┼─▶ in order: decide again ─▶ state
+//!   bundle 2 ─▶ thread 0 ─┘
+//!     read, check signatures
+//! ```
+//!
+//! The memory holds one state and a few bundles, however long the journal is.
+
+use std::fs::{File, TryLockError};
+use std::path::Path;
+use std::sync::mpsc::sync_channel;
+use std::thread;
+
+use redlatch_journal::State;
+use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
+use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::FileError;
+use redlatch_tiles::{CHANGED_HINT, TileFolder};
+use redlatch_types::checkpoint::Checkpoint;
+use redlatch_types::event::Event;
+use redlatch_types::merkle::leaf_hash;
+use redlatch_types::note::Note;
+use redlatch_types::policy::{Group, Policy, RequiredSigners};
+use redlatch_types::records::{GenesisV1, RosterV1};
+use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Canonical, Digest};
+
+use super::locate::no_journal;
+use super::meter::Meter;
+use crate::environment::blocking;
+use crate::failure::Failure;
+use crate::progress::{Progress, Reporter};
+
+/// How many bundles each thread checks ahead.
+const BUNDLES_AHEAD: usize = 2;
+
+/// What to do if the files are unchanged, and a leaf does not follow from the leaves before it.
+const UNREPLAYABLE_HINT: &str = "the files are what the nodes have signed, and this redlatch cannot decide them again: use the newest version. If it fails too, report it, and keep the earlier backups";
+
+/// A head that nodes and witnesses have signed.
+#[derive(Clone, Debug)]
+pub struct SignedHead {
+    /// Journal, size and root.
+    pub checkpoint: Checkpoint,
+    /// The roster whose parties have signed it.
+    pub roster: RosterV1,
+    /// When the nodes signed it, in milliseconds since 1970.
+    pub signed_at_ms: u64,
+    /// The nodes that have signed it.
+    pub nodes: Vec<String>,
+    /// The witnesses that have signed it.
+    pub witnesses: Vec<String>,
+}
+
+impl SignedHead {
+    /// Checks the signatures of a head under the last roster of the chain.
+    ///
+    /// # Errors
+    /// [`Failure`] if too few nodes or witnesses have signed it.
+    pub fn of(head: &Note, rosters: &RosterChain) -> Result<SignedHead, Failure> {
+        let unsigned = |why: &dyn std::fmt::Display| {
+            let text = format!(
+                "the head of the journal is not signed as roster {} demands: {why}",
+                rosters.epoch()
+            );
+            Failure::new(ExitCode::Error, text)
+        };
+        let policy = Policy::of(rosters.origin(), rosters.roster());
+        let policy = policy.map_err(|error| unsigned(&error))?;
+        let accepted = policy.accept(head, RequiredSigners::Quorum);
+        let accepted = accepted.map_err(|error| unsigned(&error))?;
+        Ok(SignedHead {
+            checkpoint: accepted.checkpoint,
+            roster: rosters.roster().clone(),
+            signed_at_ms: accepted.time_s.saturating_mul(1_000),
+            nodes: signers(head, Some(policy.nodes())),
+            witnesses: signers(head, policy.witnesses()),
+        })
+    }
+
+    /// Checks that the head covers exactly the leaves that led to this state.
+    ///
+    /// # Errors
+    /// [`Failure`] if it covers other leaves, or belongs to another journal or history.
+    pub fn check(&self, state: &State) -> Result<(), Failure> {
+        let (head, kept) = (&self.checkpoint, state.kept());
+        if (kept.size, kept.root) != (head.size, head.root) {
+            return Err(damaged("the signed head covers other leaves"));
+        }
+        let governance = state.authority.governance.as_ref();
+        let journal = governance.map(|it| (it.organism_id, it.history));
+        if journal != Some((head.origin.organism, head.origin.history)) {
+            return Err(damaged("the signed head belongs to another journal"));
+        }
+        Ok(())
+    }
+
+    /// When the nodes signed it, in RFC 3339.
+    pub fn signed_at(&self) -> String {
+        rfc3339(self.signed_at_ms)
+    }
+
+    /// Who has signed it, and when.
+    pub fn signatures(&self) -> String {
+        let (nodes, witnesses) = (self.nodes.len(), self.witnesses.len());
+        format!(
+            "signed by {nodes} nodes and {witnesses} witnesses, {}",
+            self.signed_at()
+        )
+    }
+}
+
+/// The members of a group that have signed a head.
+fn signers(head: &Note, group: Option<&Group>) -> Vec<String> {
+    let members = group.into_iter().flat_map(|it| &it.members);
+    let signed = members.filter(|it| {
+        head.signatures()
+            .iter()
+            .any(|line| it.key.is_named_by(line))
+    });
+    signed.map(|it| it.label.clone()).collect()
+}
+
+/// Who else may use a locked folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lock {
+    /// Other readers.
+    Read,
+    /// No one.
+    Write,
+}
+
+/// Locks the folder of a saved journal until the result is dropped. Waits for others that use it.
+///
+/// # Errors
+/// [`Failure`] if the folder does not exist or cannot be locked.
+pub fn lock(path: &Path, lock: Lock, reporter: &Reporter) -> Result<File, Failure> {
+    let folder = File::open(path).map_err(FileError::io("read", path))?;
+    let tried = match lock {
+        Lock::Read => folder.try_lock_shared(),
+        Lock::Write => folder.try_lock(),
+    };
+    if matches!(tried, Err(TryLockError::WouldBlock)) {
+        reporter.report(Progress::WaitingForFolder(path.to_owned()));
+    }
+    let locked = blocking(|| match lock {
+        Lock::Read => folder.lock_shared(),
+        Lock::Write => folder.lock(),
+    });
+    locked.map_err(FileError::io("lock", path))?;
+    Ok(folder)
+}
+
+/// Locks a folder that must have a saved journal.
+///
+/// # Errors
+/// [`Failure`] that says which path is needed instead.
+pub fn lock_saved(path: &Path, access: Lock, reporter: &Reporter) -> Result<File, Failure> {
+    // Other errors, such as a missing permission, come with the lock.
+    if path.try_exists().is_ok() && !path.is_dir() {
+        return Err(no_journal(path));
+    }
+    let locked = lock(path, access, reporter)?;
+    stored_head(&TileFolder::new(path))?;
+    Ok(locked)
+}
+
+/// The signed head of a saved journal.
+///
+/// # Errors
+/// [`Failure`] if there is none, or if its signatures or the rosters are not valid.
+pub fn signed_head(folder: &TileFolder) -> Result<SignedHead, Failure> {
+    let head = stored_head(folder)?;
+    let genesis = folder.genesis()?.open::<GenesisV1>();
+    let genesis =
+        genesis.map_err(|error| damaged(format!("the genesis is not signed: {error}")))?;
+    let rosters = RosterChain::of_genesis(genesis.record());
+    let mut rosters =
+        rosters.map_err(|error| damaged(format!("the genesis has no valid roster: {error}")))?;
+    // An interrupted save may have stored the rosters of later leaves.
+    let size = checkpoint(&head)?.size;
+    for link in folder.rosters()?.iter().filter(|it| it.proof.index < size) {
+        let added = rosters.add_link(link);
+        added.map_err(|error| damaged(error.to_string()))?;
+    }
+    SignedHead::of(&head, &rosters)
+}
+
+/// Decides the leaves of a saved journal again, up to the size `to` or to the end. Checks their signatures on all
+/// processors, and shows the progress. The caller compares the result with a signed head.
+///
+/// # Errors
+/// [`Failure`] that names the first bad leaf, or the file that cannot be read.
+pub fn replay(
+    folder: &TileFolder,
+    to: Option<u64>,
+    reporter: &Reporter,
+) -> Result<Replay, Failure> {
+    let size = size(folder)?;
+    let to = to.unwrap_or(size);
+    if to > size {
+        let text = format!("{} has only {size} leaves", folder.path().display());
+        return Err(Failure::new(ExitCode::Usage, text));
+    }
+    replay_first(folder, size, to, reporter)
+}
+
+/// Decides all leaves that a head covers again, and compares them with it. The folder need not have this head yet.
+///
+/// # Errors
+/// As [`replay`], and if the head covers other leaves.
+pub fn replay_under(
+    folder: &TileFolder,
+    head: &SignedHead,
+    reporter: &Reporter,
+) -> Result<Replay, Failure> {
+    let Checkpoint { size, root, .. } = head.checkpoint;
+    let missing = folder.first_missing(size);
+    if let Some(bundle) = missing.filter(|it| it.content == Content::Leaves) {
+        // Fail before the long work.
+        folder.leaves(bundle)?;
+    }
+    let replay = replay_first(folder, size, size, reporter).map_err(|failure| {
+        match root_after(folder, size, size) == Ok(root) {
+            true => failure.hint(UNREPLAYABLE_HINT),
+            false => failure,
+        }
+    })?;
+    head.check(replay.state())?;
+    Ok(replay)
+}
+
+/// The root over the first `count` leaves of a saved journal of `size` leaves.
+///
+/// # Errors
+/// [`Failure`] if a bundle cannot be read.
+pub(super) fn root_after(folder: &TileFolder, size: u64, count: u64) -> Result<Digest, Failure> {
+    let mut tree = TileWriter::default();
+    for bundle in tiles::bundles(0, size).take_while(|it| it.first() < count) {
+        for (_, leaf) in (bundle.first()..count).zip(folder.leaves(bundle)?) {
+            tree.append(leaf_hash(&leaf));
+        }
+    }
+    Ok(tree.frontier().root())
+}
+
+/// Decides the first `to` leaves of a saved journal of `size` leaves again.
+fn replay_first(
+    folder: &TileFolder,
+    size: u64,
+    to: u64,
+    reporter: &Reporter,
+) -> Result<Replay, Failure> {
+    let bundles = || tiles::bundles(0, size).take_while(move |bundle| bundle.first() < to);
+    let threads = thread::available_parallelism().map_or(1, usize::from);
+    let mut progress = Meter::new("checked", 0, to, reporter);
+    thread::scope(|scope| {
+        let mut checked = Vec::new();
+        for first in 0..threads {
+            let (sender, receiver) = sync_channel(BUNDLES_AHEAD);
+            let mut bundles = bundles().skip(first).step_by(threads);
+            // Once the replay has failed, there is no receiver.
+            scope.spawn(move || bundles.all(|bundle| sender.send(check(folder, bundle)).is_ok()));
+            checked.push(receiver);
+        }
+        let mut replay = Replay::default();
+        for (bundle, checked) in bundles().zip(checked.iter().cycle()) {
+            let leaves = checked
+                .recv()
+                .expect("a thread sends each of its bundles")?;
+            for (position, leaf) in (bundle.first()..to).zip(leaves) {
+                let leaf = leaf?;
+                let event = leaf.event().word();
+                let taken = replay.take(leaf);
+                taken.map_err(|fault| bad_leaf(position, Some(event), &fault))?;
+            }
+            progress.show(to.min(bundle.first() + bundle.width));
+        }
+        progress.end(to);
+        Ok(replay)
+    })
+}
+
+/// Reads a bundle, and checks the signatures in its leaves.
+fn check(folder: &TileFolder, bundle: Tile) -> Result<Vec<Result<CheckedLeaf, Failure>>, Failure> {
+    let leaves = folder.leaves(bundle)?;
+    let checked = |(position, leaf): (u64, &Vec<u8>)| {
+        CheckedLeaf::of(leaf).map_err(|fault| {
+            let event = Event::from_canonical(leaf).ok();
+            bad_leaf(position, event.as_ref().map(Event::word), &fault)
+        })
+    };
+    Ok((bundle.first()..).zip(&leaves).map(checked).collect())
+}
+
+fn bad_leaf(position: u64, event: Option<&str>, fault: &LeafFault) -> Failure {
+    let event = event.map(|event| format!(" ({event})")).unwrap_or_default();
+    damaged(format!("leaf {position}{event} is bad: {fault}"))
+}
+
+/// The failure for a saved journal that is not what was saved.
+pub fn damaged(text: impl Into<String>) -> Failure {
+    Failure::new(ExitCode::Error, text).hint(CHANGED_HINT)
+}
+
+/// The head of a saved journal, without a check of its signatures.
+fn stored_head(folder: &TileFolder) -> Result<Note, Failure> {
+    let head = folder.checkpoint()?;
+    head.ok_or_else(|| no_journal(folder.path()))
+}
+
+/// Number of leaves of a saved journal.
+///
+/// # Errors
+/// [`Failure`] if the folder has none.
+pub fn size(folder: &TileFolder) -> Result<u64, Failure> {
+    Ok(checkpoint(&stored_head(folder)?)?.size)
+}
+
+/// What a head says.
+///
+/// # Errors
+/// [`Failure`] if it is not the head of a journal.
+pub fn checkpoint(head: &Note) -> Result<Checkpoint, Failure> {
+    let checkpoint = Checkpoint::parse(head.text());
+    checkpoint.map_err(|error| damaged(format!("the head of the journal is not valid: {error}")))
+}

@@ -1,0 +1,152 @@
+//! Checks a saved journal from its files alone. This asks no node and needs no configuration.
+//!
+//! | check | finds |
+//! |---|---|
+//! | every leaf is decided again | a changed, missing or invented leaf |
+//! | nodes and witnesses have signed the head over these leaves | another journal, or a missing end |
+//! | every tile of hashes belongs to the leaves | a changed tile, which would make proofs fail |
+
+use std::path::Path;
+
+use redlatch_journal::State;
+use redlatch_journal::replay::LeafFault;
+use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
+use redlatch_link::exit::ExitCode;
+use redlatch_tiles::TileFolder;
+use redlatch_types::Digest;
+use redlatch_types::checkpoint::Checkpoint;
+use redlatch_types::merkle::leaf_hash;
+
+use super::folder::{self, Lock, SignedHead, damaged};
+use crate::answer::{ReplayedJournal, VerifiedJournal};
+use crate::failure::Failure;
+use crate::progress::Reporter;
+
+/// Checks every leaf of a saved journal. Returns the digest of its state, and its signed head.
+///
+/// # Errors
+/// [`Failure`] that names the first bad leaf, or the part that is damaged.
+pub fn verify(path: &Path, reporter: &Reporter) -> Result<(VerifiedJournal, SignedHead), Failure> {
+    let _lock = folder::lock_saved(path, Lock::Read, reporter)?;
+    let (head, state) = check_all(&TileFolder::new(path), reporter)?;
+    let answer = VerifiedJournal {
+        origin: head.checkpoint.origin.to_string(),
+        leaves: head.checkpoint.size.into(),
+        digest: state.digest().to_string(),
+        signed_at: head.signed_at(),
+        signers: [&head.nodes[..], &head.witnesses].concat(),
+    };
+    Ok((answer, head))
+}
+
+/// The digest of the state after the first `to` leaves, or after all.
+///
+/// # Errors
+/// [`Failure`] that names the first bad leaf.
+pub fn replay(
+    path: &Path,
+    to: Option<u64>,
+    reporter: &Reporter,
+) -> Result<ReplayedJournal, Failure> {
+    let _lock = folder::lock_saved(path, Lock::Read, reporter)?;
+    let state = decide_again(&TileFolder::new(path), to, reporter)?;
+    Ok(ReplayedJournal {
+        leaves: state.log.frontier.size().into(),
+        digest: state.digest().to_string(),
+    })
+}
+
+/// Makes all checks of this module. Returns the signed head, and the state that the leaves lead to.
+///
+/// # Errors
+/// [`Failure`] that names the first bad leaf, or the part that is damaged.
+pub(super) fn check_all(
+    folder: &TileFolder,
+    reporter: &Reporter,
+) -> Result<(SignedHead, State), Failure> {
+    let head = folder::signed_head(folder)?;
+    folder.check_act()?;
+    let missing = folder.first_missing(head.checkpoint.size);
+    if let Some(tile) = missing.filter(|it| matches!(it.content, Content::Hashes(_))) {
+        // Fail before the long work.
+        folder.hashes(tile)?;
+    }
+    let state = check_leaves(folder, &head, reporter)?;
+    check_hashes(folder, &head.checkpoint)?;
+    Ok((head, state))
+}
+
+/// Decides all leaves that a head covers again. Returns the state that they lead to.
+///
+/// # Errors
+/// [`Failure`] that names the first bad leaf.
+pub(super) fn check_leaves(
+    folder: &TileFolder,
+    head: &SignedHead,
+    reporter: &Reporter,
+) -> Result<State, Failure> {
+    let state = folder::replay_under(folder, head, reporter)?.finish();
+    let state = state.map_err(|fault| cut_off(&fault))?;
+    check_roster(head, &state)?;
+    Ok(state)
+}
+
+fn cut_off(fault: &LeafFault) -> Failure {
+    damaged(format!("the journal is cut off: {fault}"))
+}
+
+fn decide_again(
+    folder: &TileFolder,
+    to: Option<u64>,
+    reporter: &Reporter,
+) -> Result<State, Failure> {
+    let state = folder::replay(folder, to, reporter)?.finish();
+    state.map_err(|fault| match to {
+        // The size is the user's choice, so the folder can still be good.
+        Some(to) => {
+            let text = format!("the state after {to} leaves has no digest: {fault}");
+            Failure::new(ExitCode::Usage, text).hint("choose a larger size")
+        }
+        None => cut_off(&fault),
+    })
+}
+
+/// Checks that the roster in force after all leaves has signed the head.
+fn check_roster(head: &SignedHead, state: &State) -> Result<(), Failure> {
+    let governance = state.authority.governance.as_ref();
+    if governance.map(|it| &it.roster) == Some(&head.roster) {
+        return Ok(());
+    }
+    Err(damaged(format!(
+        "roster {} is not the last roster of the journal",
+        head.roster.roster_epoch
+    )))
+}
+
+/// Checks that every tile of hashes belongs to the leaves, and that the leaves lead to the root of the head.
+///
+/// # Errors
+/// [`Failure`] that names the first file that differs.
+pub(super) fn check_hashes(folder: &TileFolder, head: &Checkpoint) -> Result<(), Failure> {
+    let check = |tile: Tile, hashes: &[Digest]| -> Result<(), Failure> {
+        if folder.hashes(tile)? == hashes {
+            return Ok(());
+        }
+        Err(damaged(format!("{tile} has hashes of other leaves")))
+    };
+    let mut writer = TileWriter::default();
+    for bundle in tiles::bundles(0, head.size) {
+        for leaf in folder.leaves(bundle)? {
+            for (tile, hashes) in writer.append(leaf_hash(&leaf)) {
+                check(tile, &hashes)?;
+            }
+        }
+    }
+    writer
+        .partial()
+        .try_for_each(|(tile, hashes)| check(tile, hashes))?;
+    match writer.frontier().root() == head.root {
+        true => Ok(()),
+        false => Err(damaged("the signed head covers other leaves")),
+    }
+}

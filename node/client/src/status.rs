@@ -1,0 +1,277 @@
+//! The nodes side by side, and everything that is stopped.
+
+mod backup;
+mod certificates;
+mod hints;
+mod outages;
+mod pins;
+mod verifiers;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_link::nodes::CallError;
+use redlatch_link::world;
+use redlatch_proto::v1::{self, ClusterResponse};
+use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
+use redlatch_types::records::{OutcomeKind, RosterNode};
+
+use crate::answer::{Decimal, Node, PendingRollback, State, Status};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::in_force::InForce;
+
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Client {
+    /// Asks all nodes, and the other parties that this subject may ask.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node accepts the caller. An outage is a part of the answer.
+    pub async fn status(&self) -> Result<Status, Failure> {
+        let client = &self.for_call().await?;
+        of_all(client).await
+    }
+}
+
+async fn of_all(client: &Client) -> Result<Status, Failure> {
+    let deadline = client.left().min(NODE_TIMEOUT);
+    let (answers, (parties, party_certificates), verifiers, down) = futures::join!(
+        ask_nodes(client, true),
+        pins::ask(client, deadline),
+        verifiers::ask(client, deadline),
+        outages::ask(client, deadline),
+    );
+    let mut report = report(client, &answers)?;
+    let own_certificate = [client.certificate()].into_iter();
+    let of_nodes = answers.iter().flatten().filter_map(certificates::of_node);
+    report.certificates = certificates::judge(
+        own_certificate.chain(of_nodes).chain(party_certificates),
+        world::now_unix_ms(),
+    );
+    report.parties = parties;
+    report.verifiers = verifiers;
+    add_backup_and_hints(client, &mut report).await;
+    let outages = outages::hints(&down, &client.rosters().roster().verifiers, &report);
+    if report.state == State::Green && !outages.is_empty() {
+        report.state = State::Unavailable;
+    }
+    report.hints.extend(outages);
+    Ok(report)
+}
+
+/// Adds the age of the last backup, and what operators should do next.
+async fn add_backup_and_hints(client: &Client, report: &mut Status) {
+    let backup = match client.backup() {
+        Some(folder) => backup::last(folder, client.genesis.organism_id()),
+        None => Ok(None),
+    };
+    let backup = backup.unwrap_or_else(|failure| {
+        client
+            .reporter()
+            .notice(format!("the backup cannot be used: {}", failure.text));
+        None
+    });
+    let now_ms = world::now_unix_ms();
+    let signed_at_ms = backup.as_ref().map(|it| it.signed_at_ms);
+    report.backup_age_ms = signed_at_ms.map(|it| now_ms.saturating_sub(it).into());
+    let answers = |voter: &&RosterNode| {
+        let mut answering = report.nodes.iter().filter(|it| it.unreachable.is_none());
+        answering.any(|it| it.name == voter.name.as_str() && !it.earlier_history)
+    };
+    let roster = client.rosters().roster();
+    let answering = roster.voters().filter(answers).count();
+    let mut grounds = Vec::new();
+    if report.begun_by.is_some() && answering > 0 {
+        let within = client.left().min(NODE_TIMEOUT);
+        let governance = client.nodes.governance(within).await.ok();
+        let in_force = governance.and_then(|it| InForce::read(&it).ok());
+        grounds = in_force.map(|it| it.grounds).unwrap_or_default();
+    }
+    let situation = hints::Situation {
+        voters: roster.voters().count(),
+        answering,
+        history: report.history.0,
+        begun_by: report.begun_by.map(|it| it.0),
+        grounds: &grounds,
+        folder: client.backup().map(|it| it.display().to_string()),
+        backed_up: backup.map(|it| it.checkpoint.origin.history),
+    };
+    report.hints = situation.hints();
+}
+
+/// What the nodes alone report, without digests of their state. Cheap enough to ask every second.
+///
+/// # Errors
+/// [`Failure`] if no node accepts the caller.
+pub async fn of_nodes(client: &Client) -> Result<Status, Failure> {
+    let answers = ask_nodes(client, false).await;
+    report(client, &answers)
+}
+
+/// The answer of each member, in the order of the members. A node reads its whole state for `state_digest`.
+async fn ask_nodes(client: &Client, state_digest: bool) -> Vec<Result<ClusterResponse, CallError>> {
+    let (nodes, within) = (&client.nodes, client.left().min(NODE_TIMEOUT));
+    let request = v1::ClusterRequest {
+        state_digest,
+        ..v1::ClusterRequest::default()
+    };
+    let questions = nodes
+        .members()
+        .map(|it| nodes.shown(&it.name, request.clone(), within));
+    join_all(questions).await
+}
+
+/// The report about the nodes.
+fn report(
+    client: &Client,
+    answers: &[Result<ClusterResponse, CallError>],
+) -> Result<Status, Failure> {
+    // If no node accepts the caller, say so instead of reporting the cluster as down.
+    let denied = answers.iter().find_map(|answer| match answer {
+        Err(error @ (CallError::Denied(_) | CallError::NotTrusted(_))) => Some(error.clone()),
+        _ => None,
+    });
+    if let (Some(error), false) = (denied, answers.iter().any(Result::is_ok)) {
+        return Err(error.into());
+    }
+    let history = client.history();
+    let nodes = client.nodes.members().zip(answers).map(|(member, answer)| {
+        let shown = answer.as_ref().ok();
+        Node {
+            earlier_history: shown.is_some_and(|it| !is_current(it, history)),
+            ..node_answer(&member.name, &member.address, answer)
+        }
+    });
+    Ok(judge(client, nodes.collect(), answers))
+}
+
+/// Whether a node is in the current history of the journal. Otherwise it has missed a recovery. Such a node may have
+/// applied more entries than the others, and shows stops that have ended.
+fn is_current(status: &ClusterResponse, history: u64) -> bool {
+    // Before the genesis a node has no epoch.
+    status.organism_epoch == 0 || status.history >= history
+}
+
+fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallError>) -> Node {
+    let (name, address) = (name.to_owned(), address.to_owned());
+    let state = answer.as_ref().ok().and_then(|it| it.state_digest.as_ref());
+    match answer {
+        Err(error) => Node {
+            name,
+            address,
+            unreachable: Some(match error {
+                CallError::Unavailable(why) => why.clone(),
+                other => other.to_string(),
+            }),
+            ..Node::default()
+        },
+        Ok(status) => Node {
+            name,
+            address,
+            unreachable: None,
+            earlier_history: false,
+            role: status.role.clone(),
+            standing: status.standing.clone(),
+            membership: status.membership.clone(),
+            leader: status.leader.clone(),
+            term: status.term.into(),
+            last_log: status.last_log.into(),
+            applied: status.applied.into(),
+            tree_size: status.tree_size.into(),
+            cosigned_size: status.cosigned_size.into(),
+            witnessed_size: status.witnessed_size.into(),
+            witnesses_missing: status.witnesses_missing,
+            state_time_ms: status.state_time_ms.into(),
+            clock_skew_ms: Decimal(difference(status.clock_ms, status.state_time_ms)),
+            clock_fit: status.clock_fit,
+            held_reds: status.held_reds.into(),
+            degraded: status.degraded.clone(),
+            disk: status.disk.clone(),
+            build_id: status.build_id.clone(),
+            state_digest: state.map_or(String::new(), |it| hex::encode(&it.digest)),
+            state_digest_size: state.map_or(0, |it| it.tree_size).into(),
+        },
+    }
+}
+
+fn difference(a: u64, b: u64) -> i64 {
+    i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
+}
+
+fn judge(
+    client: &Client,
+    nodes: Vec<Node>,
+    answers: &[Result<ClusterResponse, CallError>],
+) -> Status {
+    let history = client.history();
+    let answered = || {
+        let shown = answers.iter().flatten();
+        shown.filter(move |it| is_current(it, history))
+    };
+    // Use the most up-to-date node.
+    let newest = answered().max_by_key(|status| status.applied).cloned();
+    let newest = newest.unwrap_or_default();
+    let stops: BTreeSet<String> = answered().flat_map(|it| it.stops.clone()).collect();
+    let has_held_red = answered().any(|status| status.held_reds > 0);
+    let majority = answered().count() > answers.len() / 2;
+    let has_leader = answered().any(|status| status.role == "leader");
+    // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
+    let done = OutcomeKind::Done.word();
+    let has_open_rollback = newest.rollbacks.iter().any(|it| it.state != done);
+    let nothing_stopped = stops.is_empty() && !has_held_red && !has_open_rollback;
+    let state = match (nothing_stopped, majority && has_leader) {
+        (false, _) => State::Stopped,
+        (true, true) => State::Green,
+        (true, false) => State::Unavailable,
+    };
+    let (stop_path_age_ms, stop_path_proven) = stop_path(&newest);
+    Status {
+        history: history.into(),
+        // The act has the first number of the history.
+        begun_by: (history > 0).then(|| client.rosters().first_number().into()),
+        stop_path_age_ms: stop_path_age_ms.map(Into::into),
+        stop_path_proven,
+        organism: client.genesis.organism_id().to_string(),
+        organism_name: client.genesis.organism_name.to_string(),
+        development: newest.development,
+        state,
+        mode: newest.active_mode,
+        autonomy_epoch: newest.autonomy_epoch.into(),
+        quorum_key_epoch: newest.quorum_key_epoch.into(),
+        roster_epoch: newest.roster_epoch.into(),
+        constitution_epoch: newest.constitution_epoch.into(),
+        feature_level: newest.feature_level.into(),
+        live_intents: newest.live_intents.into(),
+        live_transactions: newest.live_transactions.into(),
+        stops,
+        rollbacks: newest.rollbacks.into_iter().map(pending_rollback).collect(),
+        nodes,
+        ..Status::default()
+    }
+}
+
+/// Age of the last successful test of the stop path, and whether it is recent enough for positive decisions. The stop
+/// path is the way of a RED from the sentinel to the journal.
+fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
+    match status.stop_path_proven_at_ms {
+        // Without a mode, no node that answers has applied the genesis.
+        None => (None, !status.active_mode.is_empty()),
+        Some(0) => (None, false),
+        Some(proven_at) => {
+            let now = status.clock_ms.max(status.state_time_ms);
+            let age = now.saturating_sub(proven_at);
+            (Some(age), age <= PROOF_TEST_AGE_MS_MAX)
+        }
+    }
+}
+
+fn pending_rollback(rollback: v1::Rollback) -> PendingRollback {
+    PendingRollback {
+        latch: rollback.latch.into(),
+        intent: hex::encode(&rollback.intent_digest),
+        resource: rollback.resource,
+        state: rollback.state,
+    }
+}

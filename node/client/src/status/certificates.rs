@@ -1,0 +1,52 @@
+//! Expiry of the TLS certificates of the caller and of the processes that answered.
+
+use redlatch_link::Role;
+use redlatch_link::validity::{Health, Validity};
+use redlatch_proto::v1::ClusterResponse;
+
+use crate::answer::Certificate;
+
+/// Holder and validity of a node's certificate. Older builds do not report it.
+pub(super) fn of_node(shown: &ClusterResponse) -> Option<(String, Validity)> {
+    let holder = format!("{}/{}", Role::Node, shown.node);
+    Some((holder, shown.certificate.clone()?.into()))
+}
+
+/// Checks each certificate at `now_ms`, in milliseconds since 1970.
+pub(super) fn judge(
+    certificates: impl Iterator<Item = (String, Validity)>,
+    now_ms: u64,
+) -> Vec<Certificate> {
+    let judged = certificates.map(|(holder, validity)| Certificate {
+        holder,
+        expires_at_ms: validity.expires_at_ms.into(),
+        note: match validity.health(now_ms) {
+            Health::Good => String::new(),
+            Health::Warning(text) | Health::Expired(text) => text,
+        },
+    });
+    judged.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notes_only_the_certificate_that_expires_soon() {
+        const DAY_MS: u64 = 86_400_000;
+        let of = |holder: &str, days: u64| {
+            let validity = Validity {
+                starts_at_ms: 0,
+                expires_at_ms: days * DAY_MS,
+                refused_reload: String::new(),
+            };
+            (holder.to_owned(), validity)
+        };
+        let all = [of("node/n1", 20), of("node/n2", 400)];
+        let judged = judge(all.into_iter(), 0);
+        assert_eq!(judged.len(), 2);
+        assert!(judged[0].note.starts_with("it expires at "), "{judged:?}");
+        assert_eq!(judged[1].note, "");
+    }
+}

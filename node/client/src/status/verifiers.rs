@@ -1,0 +1,46 @@
+//! Which verifiers answer. One missing verifier stops nothing, so nothing else shows it.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_link::transport::{Link, status_text};
+use redlatch_link::world;
+use redlatch_proto::v1;
+use redlatch_proto::v1::verifier_client::VerifierClient;
+use tonic::Code;
+
+use crate::answer::AskedVerifier;
+use crate::client::Client;
+
+/// Asks all verifiers at the same time, each for at most `within`. Returns nothing if the configuration has no address
+/// of a verifier: only operators need them.
+pub(super) async fn ask(client: &Client, within: Duration) -> Vec<AskedVerifier> {
+    if !client.has_verifiers() {
+        return Vec::new();
+    }
+    let verifiers = client.rosters().roster().verifiers.iter();
+    join_all(verifiers.map(|it| ask_one(client, it.verifier_id.as_str(), within))).await
+}
+
+async fn ask_one(client: &Client, name: &str, within: Duration) -> AskedVerifier {
+    let note = match client.verifier(name) {
+        Ok(link) => silence(&link, within).await.unwrap_or_default(),
+        Err(failure) => failure.text,
+    };
+    AskedVerifier {
+        name: name.to_owned(),
+        note,
+    }
+}
+
+/// Why a verifier does not answer. `None` if it does.
+async fn silence(link: &Link, within: Duration) -> Option<String> {
+    let mut verifier = VerifierClient::with_interceptor(link.channel(), link.interceptor());
+    match world::timeout(within, verifier.last(v1::LastRequest {})).await {
+        Ok(Ok(_)) => None,
+        // An earlier build runs there, which does not know this call.
+        Ok(Err(status)) if status.code() == Code::Unimplemented => None,
+        Ok(Err(status)) => Some(status_text(&status)),
+        Err(late) => Some(late.to_string()),
+    }
+}

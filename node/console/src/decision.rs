@@ -1,0 +1,302 @@
+//! The page of one intent: a person reads the change itself, and approves or declines it with a passkey.
+//!
+//! ```text
+//!   GET  page       proven intent, state, advice, the change of the commit     opens nothing, writes nothing
+//!   POST question   click ─▶ challenge of the journal ─▶ options for the browser
+//!   POST answer     signature of the passkey ─▶ leader ─▶ outcome
+//! ```
+//!
+//! The page sends back the digest of the text that it shows. If that is not the text to sign, nothing is signed.
+
+mod change;
+mod change_view;
+mod intent_view;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use axum::routing::{get, post};
+use axum::{Extension, Router};
+use redlatch_client::approve::person::{Answer, Person, Question, Recorded};
+use redlatch_client::approve::{decline, fetch_intent};
+use redlatch_client::intent::cause::check_approvable;
+use redlatch_client::request::Request;
+use redlatch_client::{Client, Failure};
+use redlatch_journal::development::authenticator::SoftAssertion;
+use redlatch_journal::summary::summary;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::{Digest, IntentDigest};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+use tokio::task::block_in_place;
+
+use super::ceremony::{SignedByBrowser, signature_options};
+use super::page::{json_answer, read_json, refusal};
+use super::{ConsoleContext, Routes, passkey};
+
+/// How long the leader may take to record an answer.
+const SEND_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a request may go on after the console was told to stop. Less than the server waits for it.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Questions that a browser has not answered yet. An answer needs the exact question that was signed.
+#[derive(Default)]
+struct OpenQuestions(Mutex<BTreeMap<IntentDigest, Question>>);
+
+impl OpenQuestions {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<IntentDigest, Question>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// What the page sends after a click, and again with the signature.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Click {
+    /// Names the button, for example `approve` or `decline`.
+    pub(super) answer: String,
+    #[serde(default)]
+    pub(super) reason: String,
+    /// Digest of the text that the page shows.
+    summary: String,
+    pub(super) assertion: Option<SignedByBrowser>,
+}
+
+impl Click {
+    fn answer(&self) -> Result<Answer, Failure> {
+        let usage = |text: String| Failure::new(ExitCode::Usage, text);
+        match self.answer.as_str() {
+            "approve" => Ok(Answer::Approve),
+            "decline" => decline::reason(&self.reason)
+                .map(Answer::Decline)
+                .map_err(|error| usage(format!("the reason cannot be recorded: {error}"))),
+            _ => Err(usage("the answer must be `approve` or `decline`".into())),
+        }
+    }
+
+    /// Checks that the page shows the text that is signed.
+    pub(super) fn check_text(&self, text: &[u8]) -> Result<(), Failure> {
+        if self.summary == Digest::of(text).to_string() {
+            return Ok(());
+        }
+        let text = "the text has changed meanwhile, and nothing was signed: read it again";
+        Err(Failure::new(ExitCode::Refused, text).hint("load the page again"))
+    }
+}
+
+pub(super) fn routes() -> Routes {
+    Router::new()
+        .route("/intents/{digest}", get(show_intent))
+        .route("/intents/{digest}/question", post(ask))
+        .route("/intents/{digest}/answer", post(record))
+        .route_layer(Extension(Arc::new(OpenQuestions::default())))
+}
+
+async fn show_intent(
+    State(context): State<Arc<ConsoleContext>>,
+    Path(digest): Path<String>,
+) -> Response {
+    let page = async { intent_view::page_of(&context, intent_digest(&digest)?).await };
+    match complete(page) {
+        Ok(page) => page,
+        Err(failure) => refusal(&failure, None),
+    }
+}
+
+async fn ask(
+    State(context): State<Arc<ConsoleContext>>,
+    Extension(open): Extension<Arc<OpenQuestions>>,
+    Path(digest): Path<String>,
+    body: Bytes,
+) -> Response {
+    json_answer(complete(open_question(&context, &open, &digest, &body)))
+}
+
+async fn record(
+    State(context): State<Arc<ConsoleContext>>,
+    Extension(open): Extension<Arc<OpenQuestions>>,
+    Path(digest): Path<String>,
+    body: Bytes,
+) -> Response {
+    json_answer(complete(send_answer(&context, &open, &digest, &body)))
+}
+
+/// Completes the work of one request on this thread. Some of it waits for git, which blocks the thread. The work ends
+/// soon after the console was told to stop, because the process waits for this thread.
+pub(super) fn complete<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let stopped = async {
+        world::stop_signal().await;
+        world::sleep(STOP_TIMEOUT).await;
+    };
+    let work = async {
+        tokio::select! {
+            done = work => done,
+            () = stopped => {
+                let text = "the console was stopped before there was an answer";
+                Err(Failure::new(ExitCode::Indeterminate, text)
+                    .hint("start it again, and see whether your answer was recorded"))
+            }
+        }
+    };
+    block_in_place(|| Handle::current().block_on(work))
+}
+
+fn intent_digest(text: &str) -> Result<IntentDigest, Failure> {
+    text.parse().map_err(|_| {
+        Failure::new(ExitCode::Usage, "the address does not name an intent")
+            .hint("choose an intent on the overview")
+    })
+}
+
+/// Opens a challenge for this person, or gets the open one. Returns the options for the browser.
+async fn open_question(
+    context: &ConsoleContext,
+    open: &OpenQuestions,
+    digest: &str,
+    body: &[u8],
+) -> Result<Value, Failure> {
+    let digest = intent_digest(digest)?;
+    let click: Click = read_json(body)?;
+    let answer = click.answer()?;
+    let client = context.common.current_client("approver").await?;
+    let person = Person::new(&client).await?;
+    // Check everything that can fail before a challenge is opened. A person gets only a few for one intent.
+    let intent = fetch_intent(&client, digest).await?;
+    click.check_text(summary(&intent, &digest).as_bytes())?;
+    if answer == Answer::Approve {
+        check_approvable(&client, digest, &intent).await?;
+    }
+    let keys = person.keys(intent.action);
+    let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
+    let question = match person.question(digest, &Request::unrepeatable()).await {
+        Ok(question) => question,
+        Err(failure) => return Err(explain(&client, digest, failure).await),
+    };
+    let ids = keys.iter().map(|key| &*key.credential_id.0);
+    let options = signature_options(&question.to_sign(&answer), rp_id, ids);
+    open.lock().insert(digest, question);
+    Ok(options)
+}
+
+/// Sends the signed answer to the leader. Returns the outcome for the page.
+async fn send_answer(
+    context: &ConsoleContext,
+    open: &OpenQuestions,
+    digest: &str,
+    body: &[u8],
+) -> Result<Value, Failure> {
+    let digest = intent_digest(digest)?;
+    let mut click: Click = read_json(body)?;
+    let answer = click.answer()?;
+    let question = open.lock().remove(&digest);
+    let (Some(question), Some(signed)) = (question, click.assertion.take()) else {
+        let text = "this question is not open any more, and nothing was recorded";
+        return Err(Failure::new(ExitCode::Refused, text).hint("press the button again"));
+    };
+    click.check_text(&question.challenge.canonical_summary.0)?;
+    let client = context.common.current_client("approver").await?;
+    let person = Person::new(&client).await?;
+    if answer == Answer::Approve {
+        check_approvable(&client, digest, &question.intent).await?;
+    }
+    let keys = person.keys(question.intent.action);
+    let (_, keys) = passkey::usable(&person, &keys, &context.origin)?;
+    let assertion = SoftAssertion::from(signed);
+    let key = passkey::signer(&person, &keys, &assertion)?;
+    let until = Monotonic::now().plus(SEND_TIMEOUT);
+    let recorded = person.send(&question, &answer, key, assertion, until);
+    match recorded.await {
+        Ok(recorded) => Ok(outcome(&answer, recorded)),
+        Err(failure) => Err(explain(&client, digest, failure).await),
+    }
+}
+
+/// What the page says after the journal has recorded the answer.
+fn outcome(answer: &Answer, recorded: Recorded) -> Value {
+    let Recorded {
+        persons,
+        required,
+        ended,
+    } = recorded;
+    let is_decided = ended || persons >= required;
+    let text = match answer {
+        Answer::Approve => format!("approved: {persons} of {required} persons"),
+        Answer::Decline(_) => format!("declined: {}", decline::what_follows(ended)),
+    };
+    json!({ "outcome": text, "ended": is_decided })
+}
+
+/// Replaces a refusal by what happened to the intent meanwhile, if it is not undecided any more.
+async fn explain(client: &Client, digest: IntentDigest, failure: Failure) -> Failure {
+    if failure.code != ExitCode::Refused {
+        return failure;
+    }
+    match client.intent(digest).await {
+        Ok(report) if report.state != intent_view::UNDECIDED => {
+            let state = report.state.replace('_', " ");
+            let text = format!(
+                "your answer was not recorded, because this intent is {state} already: {}",
+                report.summary
+            );
+            Failure::new(ExitCode::Refused, text).hint("load the page again to see what happened")
+        }
+        _ => failure,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::Text;
+
+    use super::*;
+
+    fn click(answer: &str, reason: &str) -> Click {
+        let body = json!({
+            "answer": answer,
+            "reason": reason,
+            "summary": Digest::of(b"action: land\n").to_string(),
+        });
+        read_json(body.to_string().as_bytes()).expect("valid")
+    }
+
+    #[test]
+    fn a_decline_needs_a_reason_that_can_be_recorded() {
+        assert_eq!(click("approve", "").answer().ok(), Some(Answer::Approve));
+        let reason = Text::new("leaks a key").expect("a text");
+        let declined = click("decline", " leaks a key ").answer();
+        assert_eq!(declined.ok(), Some(Answer::Decline(reason)));
+        for (answer, reason) in [("decline", " "), ("decline", "a\u{7}b"), ("yes", "")] {
+            let refused = click(answer, reason).answer();
+            assert!(refused.is_err(), "{answer} {reason:?}");
+        }
+    }
+
+    #[test]
+    fn refuses_to_sign_another_text_than_the_page_shows() {
+        let click = click("approve", "");
+        assert!(click.check_text(b"action: land\n").is_ok());
+        let refused = click.check_text(b"action: land \n").expect_err("changed");
+        assert!(refused.text.contains("read it again"), "{refused}");
+    }
+
+    #[test]
+    fn says_how_many_persons_have_approved() {
+        let recorded = |persons, ended| Recorded {
+            persons,
+            required: 2,
+            ended,
+        };
+        let first = outcome(&Answer::Approve, recorded(1, false));
+        assert_eq!(first["outcome"], "approved: 1 of 2 persons");
+        assert_eq!(first["ended"], false);
+        assert_eq!(outcome(&Answer::Approve, recorded(2, false))["ended"], true);
+        let declined = Answer::Decline(Text::default());
+        assert_eq!(outcome(&declined, recorded(0, true))["ended"], true);
+    }
+}

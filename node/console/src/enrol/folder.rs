@@ -1,0 +1,96 @@
+//! The folder with the public records of a person's passkeys: one file for each passkey, for `propose key enrol`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_types::records::HumanKeyV1;
+use redlatch_types::{Canonical, SubjectId};
+
+/// Ending of the files, as `redlatch authenticator` writes them.
+const ENDING: &str = "key";
+/// Most characters of the device's name in a file name.
+const DEVICE_LEN_MAX: usize = 40;
+
+/// The folder, and what it contains of one person.
+pub(super) struct Folder {
+    path: PathBuf,
+    /// The person's keys, with those of earlier commands.
+    pub(super) keys: Vec<HumanKeyV1>,
+    /// The files that this command has written.
+    pub(super) written: Vec<PathBuf>,
+}
+
+impl Folder {
+    /// Opens the folder, or creates it. Ignores files that are no records of this person's keys.
+    ///
+    /// # Errors
+    /// [`Failure`] if the folder cannot be created or read.
+    pub(super) fn open(path: &Path, person: &SubjectId) -> Result<Folder, Failure> {
+        let failed = |error: std::io::Error| {
+            let text = format!("cannot use the folder {}: {error}", path.display());
+            Failure::new(ExitCode::Usage, text).hint("name a folder that you can write to")
+        };
+        fs::create_dir_all(path).map_err(failed)?;
+        let mut keys = Vec::new();
+        for entry in fs::read_dir(path).map_err(failed)? {
+            let file = entry.map_err(failed)?.path();
+            if file.extension().is_none_or(|it| it != ENDING) || !file.is_file() {
+                continue;
+            }
+            let record = HumanKeyV1::from_canonical(&file::read_file(&file)?);
+            keys.extend(record.ok().filter(|key| key.subject_id == *person));
+        }
+        Ok(Folder {
+            path: path.to_owned(),
+            keys,
+            written: Vec::new(),
+        })
+    }
+
+    /// Writes the record of a new key. Never replaces a file.
+    ///
+    /// # Errors
+    /// [`Failure`] if the file cannot be written.
+    pub(super) fn add(&mut self, key: HumanKeyV1) -> Result<(), Failure> {
+        let bytes = key.to_canonical();
+        let mut number = 1;
+        let path = loop {
+            let path = self.path.join(file_name(&key, number));
+            match file::create_file(&path, &bytes, Access::Public) {
+                Ok(()) => break path,
+                Err(FileError::Exists { .. }) => number += 1,
+                Err(error) => return Err(error.into()),
+            }
+        };
+        self.written.push(path);
+        self.keys.push(key);
+        Ok(())
+    }
+}
+
+/// A file name from person and device, of characters that every system allows. A number tells equal names apart.
+fn file_name(key: &HumanKeyV1, number: u32) -> String {
+    let (person, device) = (key.subject_id.as_str(), key.platform.as_str());
+    let mut name = safe(person);
+    let device: String = safe(device).chars().take(DEVICE_LEN_MAX).collect();
+    if !device.is_empty() {
+        name = format!("{name}-{device}");
+    }
+    match number {
+        1 => format!("{name}.{ENDING}"),
+        _ => format!("{name}-{number}.{ENDING}"),
+    }
+}
+
+/// The ASCII letters and digits of a text in lower case, with one `-` in place of everything between them.
+fn safe(text: &str) -> String {
+    let words = text.split(|it: char| !it.is_ascii_alphanumeric());
+    let words: Vec<String> = words
+        .filter(|word| !word.is_empty())
+        .map(str::to_ascii_lowercase)
+        .collect();
+    words.join("-")
+}

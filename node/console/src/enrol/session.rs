@@ -1,0 +1,227 @@
+//! The steps of one enrolment, without server and browser.
+//!
+//! ```text
+//!   start ─▶ create a passkey ─▶ registered ─▶ sign with it once ─▶ signed ─▶ file in the folder
+//! ```
+//!
+//! A new passkey comes without a signature. So the person signs once before the file is written. A passkey that cannot
+//! sign here is never enrolled. A failed step ends the attempt, and the person starts again.
+
+use redlatch_client::Failure;
+use redlatch_client::client::random;
+use redlatch_journal::development::authenticator::SoftAssertion;
+use redlatch_journal::webauthn::{
+    Assertion, Credential, Registration, Verified, read_registration, verify,
+};
+use redlatch_link::exit::ExitCode;
+use redlatch_types::records::{ActionClass, AttestationClass, HumanKeyV1, Text};
+use redlatch_types::{Bytes, Digest, SubjectId};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::folder::Folder;
+use crate::ceremony::{Base64Url, base64url, descriptor, signature_options};
+
+/// How many passkeys a person needs, so that one lost device does not lock them out.
+const PASSKEYS_PER_PERSON: usize = 2;
+/// Algorithms of the passkey, the preferred one first: ES256, EdDSA, RS256 (RFC 9053 §2, RFC 8812 §2).
+const ALGORITHMS: [i32; 3] = [-7, -8, -257];
+
+/// What the browser returns for a new passkey.
+#[derive(Deserialize)]
+pub(super) struct NewPasskey {
+    #[serde(rename = "clientDataJSON")]
+    pub(super) client_data_json: Base64Url,
+    #[serde(rename = "authenticatorData")]
+    pub(super) authenticator_data: Base64Url,
+}
+
+/// The enrolment of one person.
+pub(super) struct Session {
+    pub(super) person: SubjectId,
+    pub(super) rp_id: String,
+    pub(super) origin: String,
+    pub(super) folder: Folder,
+    /// The person's name for authenticators. It is new for each session: an authenticator replaces a passkey with the
+    /// same name, and it may hold one for another organism on this machine.
+    user: Digest,
+    attempt: Option<Attempt>,
+}
+
+/// A passkey that is being created.
+struct Attempt {
+    device: Text,
+    challenge: Digest,
+    /// `None` until the browser has returned the passkey.
+    registration: Option<Registration>,
+}
+
+impl Session {
+    pub(super) fn new(person: SubjectId, rp_id: String, origin: String, folder: Folder) -> Session {
+        Session {
+            person,
+            rp_id,
+            origin,
+            folder,
+            user: random(),
+            attempt: None,
+        }
+    }
+
+    /// Whether the person has enough passkeys.
+    pub(super) fn is_complete(&self) -> bool {
+        self.folder.keys.len() >= PASSKEYS_PER_PERSON
+    }
+
+    /// Starts with a new passkey. Returns the options for `navigator.credentials.create`.
+    ///
+    /// # Errors
+    /// [`Failure`] if the device's name cannot be used.
+    pub(super) fn start(&mut self, device: &str) -> Result<Value, Failure> {
+        let usage = |text: String| {
+            Failure::new(ExitCode::Usage, text).hint("type a short name, such as Anna's phone")
+        };
+        let device = Text::new(device.trim())
+            .map_err(|error| usage(format!("the name of the device cannot be used: {error}")))?;
+        if device.as_str().is_empty() {
+            return Err(usage("the device has no name".into()));
+        }
+        let challenge = random();
+        self.attempt = Some(Attempt {
+            device,
+            challenge,
+            registration: None,
+        });
+        Ok(self.creation_options(&challenge))
+    }
+
+    fn creation_options(&self, challenge: &Digest) -> Value {
+        let person = self.person.as_str();
+        let algorithms = ALGORITHMS.map(|alg| json!({ "type": "public-key", "alg": alg }));
+        let keys = self.folder.keys.iter();
+        let existing: Vec<Value> = keys.map(|key| descriptor(&key.credential_id.0)).collect();
+        json!({
+            "challenge": base64url(challenge.as_bytes()),
+            "rp": { "id": self.rp_id, "name": "redlatch" },
+            "user": {
+                "id": base64url(self.user.as_bytes()),
+                "name": person,
+                "displayName": person,
+            },
+            "pubKeyCredParams": algorithms,
+            "excludeCredentials": existing,
+            "authenticatorSelection": { "residentKey": "preferred", "userVerification": "required" },
+            "attestation": "none",
+        })
+    }
+
+    /// Reads the new passkey. Returns the options for `navigator.credentials.get`.
+    ///
+    /// # Errors
+    /// [`Failure`] with the rule that the passkey breaks.
+    pub(super) fn registered(&mut self, passkey: &NewPasskey) -> Result<Value, Failure> {
+        let attempt = self.attempt.take().filter(|it| it.registration.is_none());
+        let attempt = attempt.ok_or_else(out_of_order)?;
+        let registration = read_registration(
+            &passkey.client_data_json.0,
+            &passkey.authenticator_data.0,
+            &attempt.challenge,
+            &self.rp_id,
+            &[self.origin.as_str()],
+        )
+        .map_err(|reason| not_accepted(&reason))?;
+        let challenge = random();
+        let ids = [registration.credential_id.as_slice()];
+        let options = signature_options(&challenge, &self.rp_id, ids.into_iter());
+        self.attempt = Some(Attempt {
+            device: attempt.device,
+            challenge,
+            registration: Some(registration),
+        });
+        Ok(options)
+    }
+
+    /// Checks the trial signature, and writes the passkey's public record. Returns the record.
+    ///
+    /// # Errors
+    /// [`Failure`] with the rule that the signature breaks, or if the file cannot be written.
+    pub(super) fn signed(&mut self, trial: &SoftAssertion) -> Result<HumanKeyV1, Failure> {
+        let Some(Attempt {
+            device,
+            challenge,
+            registration: Some(registration),
+        }) = self.attempt.take()
+        else {
+            return Err(out_of_order());
+        };
+        let credential = Credential {
+            id: &registration.credential_id,
+            key: &registration.key,
+            rp_id: &self.rp_id,
+            origins: &[self.origin.as_str()],
+            counter: registration.counter,
+            backup_eligible: registration.backup_eligible,
+        };
+        let assertion = trial.as_assertion();
+        let verified =
+            verify(&credential, &challenge, &assertion).map_err(|reason| not_accepted(&reason))?;
+        let key = self.record(device, &registration, &assertion, &verified);
+        self.folder.add(key.clone())?;
+        Ok(key)
+    }
+
+    /// The record that enrols the passkey for every action.
+    fn record(
+        &self,
+        device: Text,
+        registration: &Registration,
+        trial: &Assertion<'_>,
+        verified: &Verified,
+    ) -> HumanKeyV1 {
+        HumanKeyV1 {
+            subject_id: self.person.clone(),
+            credential_id: Bytes(registration.credential_id.clone()),
+            public_key: Bytes(registration.key.to_cose()),
+            platform: device,
+            attestation_class: match verified.backup_eligible {
+                true => AttestationClass::Platform,
+                false => AttestationClass::Hardware,
+            },
+            app_host_identity: Text::lossy(&self.origin),
+            enrollment_evidence: evidence(trial),
+            scopes: ActionClass::ALL.to_vec(),
+            // The journal sets the time when it enrols the key.
+            created_at: 0,
+            rotated_at_optional: None,
+            revoked_at_optional: None,
+            counter: verified.counter,
+            backup_eligible: verified.backup_eligible,
+            relying_party_optional: Some(Text::lossy(&self.rp_id)),
+        }
+    }
+}
+
+/// Digest of the three parts of a signature. Each part is hashed first, so that their boundaries are clear.
+fn evidence(trial: &Assertion<'_>) -> Digest {
+    Digest::of_parts(&[
+        Digest::of(trial.authenticator_data).as_bytes(),
+        Digest::of(trial.client_data_json).as_bytes(),
+        Digest::of(trial.signature).as_bytes(),
+    ])
+}
+
+fn not_accepted(reason: &dyn std::error::Error) -> Failure {
+    Failure::new(
+        ExitCode::Refused,
+        format!("this passkey was not enrolled: {reason}"),
+    )
+    .hint("try again; if that fails too, use another device or browser")
+}
+
+fn out_of_order() -> Failure {
+    Failure::new(
+        ExitCode::Refused,
+        "the page and the command are at different steps",
+    )
+    .hint("reload the page, and enrol the device from the start")
+}

@@ -1,0 +1,394 @@
+//! Decides who may use the console, from the headers of each request.
+//!
+//! ```text
+//!   every request      Host is the console's own          a foreign name that leads to this computer is refused
+//!                      session cookie                     only the printed start URL sets it
+//!   every change       Origin is the console's own        other sites cannot send it
+//!                      x-redlatch-token                   other sites cannot read it from the page
+//! ```
+//!
+//! The shared page has no session, because the company's proxy decides who may look. No change gets through there.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use http::{Method, StatusCode, Uri};
+use redlatch_client::Failure;
+use redlatch_client::client::random;
+use redlatch_link::exit::ExitCode;
+use redlatch_types::Digest;
+use tokio::sync::Semaphore;
+
+use super::page;
+
+/// Path of the start URL.
+const START: &str = "/start";
+/// Header in which scripts repeat the page's token.
+const TOKEN_HEADER: &str = "x-redlatch-token";
+/// Longest body of a request.
+const BODY_BYTES_MAX: usize = 64 * 1024;
+/// How many requests are answered at the same time.
+const REQUESTS_MAX: usize = 64;
+
+/// Headers of every response.
+const RESPONSE_HEADERS: [(&str, &str); 5] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+         form-action 'none'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "no-referrer"),
+    ("cache-control", "no-store"),
+    ("cross-origin-opener-policy", "same-origin"),
+];
+
+/// What a request to one console must have.
+pub(super) struct Guard {
+    /// For example `http://localhost:7480`.
+    origin: String,
+    /// `None` for the shared page.
+    session: Option<Session>,
+    requests: Semaphore,
+}
+
+/// The secrets of one running console. They end with the process.
+struct Session {
+    start_key: String,
+    cookie: String,
+    token: String,
+}
+
+/// Why a request is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Refused {
+    ForeignHost,
+    NoSession,
+    ForeignOrigin,
+    NoToken,
+}
+
+impl Guard {
+    /// The guard of a person's own console, with new secrets.
+    pub(super) fn of_person(origin: String) -> Guard {
+        let session = Session {
+            start_key: random().to_string(),
+            cookie: random().to_string(),
+            token: random().to_string(),
+        };
+        Guard::new(origin, Some(session))
+    }
+
+    /// The guard of the shared page.
+    pub(super) fn of_shared_page(origin: String) -> Guard {
+        Guard::new(origin, None)
+    }
+
+    fn new(origin: String, session: Option<Session>) -> Guard {
+        Guard {
+            origin,
+            session,
+            requests: Semaphore::new(REQUESTS_MAX),
+        }
+    }
+
+    /// The URL that opens a session. `None` for the shared page.
+    pub(super) fn start_url(&self) -> Option<String> {
+        let session = self.session.as_ref()?;
+        Some(format!("{}{START}?key={}", self.origin, session.start_key))
+    }
+
+    /// The token for the pages of a person's own console.
+    pub(super) fn token(&self) -> Option<String> {
+        self.session.as_ref().map(|it| it.token.clone())
+    }
+
+    /// Applies all rules to a request.
+    fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Refused> {
+        let is_change = !matches!(*method, Method::GET | Method::HEAD);
+        if !is_own_host(headers, &self.origin) {
+            return Err(Refused::ForeignHost);
+        }
+        let Some(session) = &self.session else {
+            // The shared page changes nothing.
+            return if is_change {
+                Err(Refused::NoSession)
+            } else {
+                Ok(())
+            };
+        };
+        if !has_cookie(headers, &cookie_name(&self.origin), &session.cookie) {
+            return Err(Refused::NoSession);
+        }
+        if is_change && !is_own_origin(headers, &self.origin) {
+            return Err(Refused::ForeignOrigin);
+        }
+        if is_change && !has_token(headers, &session.token) {
+            return Err(Refused::NoToken);
+        }
+        Ok(())
+    }
+
+    /// Answers the start URL: sets the cookie and leads to the first page.
+    fn start(&self, uri: &Uri, headers: &HeaderMap) -> Response {
+        let session = self.session.as_ref();
+        let opened = session
+            .filter(|it| is_own_host(headers, &self.origin) && has_start_key(uri, &it.start_key));
+        let Some(session) = opened else {
+            return self.refuse(Refused::NoSession, &Method::GET, "/");
+        };
+        let name = cookie_name(&self.origin);
+        let cookie = format!(
+            "{name}={}; HttpOnly; SameSite=Strict; Path=/",
+            session.cookie
+        );
+        let headers = [
+            (header::LOCATION, "/".to_owned()),
+            (header::SET_COOKIE, cookie),
+        ];
+        (StatusCode::SEE_OTHER, headers).into_response()
+    }
+
+    fn refuse(&self, refused: Refused, method: &Method, path: &str) -> Response {
+        let failure = refused.failure(&self.origin);
+        if *method != Method::GET {
+            return page::json_problem(&failure);
+        }
+        // A link from another site brings no cookie, but a link on this page does.
+        let again = (refused == Refused::NoSession).then(|| format!("{}{path}", self.origin));
+        page::refusal(&failure, again.as_deref())
+    }
+}
+
+impl Refused {
+    fn failure(self, origin: &str) -> Failure {
+        let (text, hint) = match self {
+            Refused::ForeignHost => (
+                "this address is not the console's own",
+                format!("open {origin}"),
+            ),
+            Refused::NoSession => (
+                "this browser has no session with the console",
+                "open the start URL that `redlatch console` printed in the terminal".to_owned(),
+            ),
+            Refused::ForeignOrigin => (
+                "the request comes from another site",
+                format!("open {origin} and act there"),
+            ),
+            Refused::NoToken => (
+                "the page is from an earlier run of the console",
+                "load the page again".to_owned(),
+            ),
+        };
+        Failure::new(ExitCode::Refused, text).hint(hint)
+    }
+}
+
+/// Puts the guard before all routes, and the security headers on all responses.
+pub(super) fn protect(routes: Router, guard: Arc<Guard>) -> Router {
+    routes
+        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(middleware::from_fn_with_state(guard, answer))
+}
+
+async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+    let mut response = judge(&guard, request, next).await;
+    for (name, value) in RESPONSE_HEADERS {
+        let headers = response.headers_mut();
+        headers.insert(
+            HeaderName::from_static(name),
+            HeaderValue::from_static(value),
+        );
+    }
+    response
+}
+
+async fn judge(guard: &Guard, request: Request, next: Next) -> Response {
+    let Ok(_permit) = guard.requests.try_acquire() else {
+        let text = "the console answers too many requests at the same time";
+        let busy = Failure::new(ExitCode::Unavailable, text).hint("try again in a moment");
+        return page::json_problem(&busy);
+    };
+    let (method, uri) = (request.method(), request.uri());
+    if uri.path() == START && *method == Method::GET {
+        return guard.start(uri, request.headers());
+    }
+    match guard.check(method, request.headers()) {
+        Ok(()) => next.run(request).await,
+        Err(refused) => guard.refuse(refused, method, uri.path()),
+    }
+}
+
+/// The value of a header that a request has exactly once.
+fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let mut values = headers.get_all(name).iter();
+    let first = values.next()?;
+    match values.next() {
+        None => first.to_str().ok(),
+        Some(_) => None,
+    }
+}
+
+/// Whether the request names the console's own host. A name that an attacker points at this computer (DNS rebinding)
+/// is another host.
+fn is_own_host(headers: &HeaderMap, origin: &str) -> bool {
+    let own = origin.split_once("://").map(|(_, host)| host);
+    own.is_some() && only(headers, "host") == own
+}
+
+fn is_own_origin(headers: &HeaderMap, origin: &str) -> bool {
+    only(headers, "origin") == Some(origin)
+}
+
+fn has_token(headers: &HeaderMap, token: &str) -> bool {
+    only(headers, TOKEN_HEADER).is_some_and(|it| is_same_secret(it, token))
+}
+
+/// Whether any cookie of this name has the value. Another server on this computer can add cookies of the same name.
+fn has_cookie(headers: &HeaderMap, name: &str, value: &str) -> bool {
+    let lines = headers.get_all(header::COOKIE).iter();
+    let mut cookies = lines
+        .filter_map(|line| line.to_str().ok())
+        .flat_map(|line| line.split(';'))
+        .filter_map(|cookie| cookie.trim().split_once('='));
+    cookies.any(|(its_name, its_value)| its_name == name && is_same_secret(its_value, value))
+}
+
+fn has_start_key(uri: &Uri, key: &str) -> bool {
+    let given = uri.query().and_then(|it| it.strip_prefix("key="));
+    given.is_some_and(|it| is_same_secret(it, key))
+}
+
+/// Compares digests, so that the time of the comparison says nothing about the secret.
+fn is_same_secret(given: &str, secret: &str) -> bool {
+    Digest::of(given.as_bytes()) == Digest::of(secret.as_bytes())
+}
+
+/// The cookie's name. Browsers send a cookie to every port of a host, so each console has a name of its own.
+fn cookie_name(origin: &str) -> String {
+    let port = origin.rsplit(':').next().unwrap_or_default();
+    format!("redlatch-{}", port.trim_start_matches('/'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ORIGIN: &str = "http://localhost:7480";
+
+    fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        for (name, value) in pairs {
+            headers.append(*name, value.parse().expect("a header value"));
+        }
+        headers
+    }
+
+    /// The headers of a valid change, with one of them replaced or left out.
+    fn change(guard: &Guard, name: &str, value: Option<&str>) -> Result<(), Refused> {
+        let session = guard.session.as_ref().expect("a session");
+        let cookie = format!("other=1; redlatch-7480={}", session.cookie);
+        let mut sent = headers(&[
+            ("host", "localhost:7480"),
+            ("cookie", &cookie),
+            ("origin", ORIGIN),
+            (TOKEN_HEADER, &session.token),
+        ]);
+        if !name.is_empty() {
+            sent.remove(name);
+        }
+        if let Some(value) = value {
+            let name: HeaderName = name.parse().expect("a header name");
+            sent.insert(name, value.parse().expect("a header value"));
+        }
+        guard.check(&Method::POST, &sent)
+    }
+
+    #[test]
+    fn refuses_a_change_that_lacks_one_proof() {
+        let guard = Guard::of_person(ORIGIN.to_owned());
+        assert_eq!(change(&guard, "", None), Ok(()));
+        for (name, value, expected) in [
+            ("host", None, Refused::ForeignHost),
+            ("host", Some("rebound.example:7480"), Refused::ForeignHost),
+            ("host", Some("localhost:7481"), Refused::ForeignHost),
+            ("host", Some("127.0.0.1:7480"), Refused::ForeignHost),
+            ("cookie", None, Refused::NoSession),
+            ("cookie", Some("redlatch-7480=00"), Refused::NoSession),
+            ("origin", None, Refused::ForeignOrigin),
+            ("origin", Some("null"), Refused::ForeignOrigin),
+            (
+                "origin",
+                Some("http://localhost:7481"),
+                Refused::ForeignOrigin,
+            ),
+            (TOKEN_HEADER, None, Refused::NoToken),
+            (TOKEN_HEADER, Some("00"), Refused::NoToken),
+        ] {
+            assert_eq!(
+                change(&guard, name, value),
+                Err(expected),
+                "{name} {value:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn looking_needs_a_session_but_no_token() {
+        let guard = Guard::of_person(ORIGIN.to_owned());
+        let session = guard.session.as_ref().expect("a session");
+        let cookie = format!("redlatch-7480={}", session.cookie);
+        let sent = headers(&[("host", "localhost:7480"), ("cookie", &cookie)]);
+        assert_eq!(guard.check(&Method::GET, &sent), Ok(()));
+        let without = headers(&[("host", "localhost:7480")]);
+        assert_eq!(guard.check(&Method::GET, &without), Err(Refused::NoSession));
+    }
+
+    #[test]
+    fn refuses_a_request_with_two_hosts_or_origins() {
+        let twice = headers(&[("host", "localhost:7480"), ("host", "localhost:7480")]);
+        assert!(!is_own_host(&twice, ORIGIN));
+        let twice = headers(&[("origin", ORIGIN), ("origin", "http://rebound.example")]);
+        assert!(!is_own_origin(&twice, ORIGIN));
+    }
+
+    #[test]
+    fn only_the_start_url_opens_a_session() {
+        let guard = Guard::of_person(ORIGIN.to_owned());
+        let own = headers(&[("host", "localhost:7480")]);
+        let url: Uri = guard
+            .start_url()
+            .and_then(|it| it.parse().ok())
+            .expect("a URL");
+        let opened = guard.start(&url, &own);
+        assert_eq!(opened.status(), StatusCode::SEE_OTHER);
+        let cookie = opened.headers().get(header::SET_COOKIE);
+        let cookie = cookie.and_then(|it| it.to_str().ok()).expect("a cookie");
+        assert!(
+            cookie.contains("; HttpOnly; SameSite=Strict; Path=/"),
+            "{cookie}"
+        );
+        for wrong in ["/start", "/start?key=", "/start?key=00"] {
+            let answer = guard.start(&Uri::from_static(wrong), &own);
+            assert_eq!(answer.status(), StatusCode::FORBIDDEN, "{wrong}");
+            assert!(!answer.headers().contains_key(header::SET_COOKIE));
+        }
+        let rebound = headers(&[("host", "rebound.example:7480")]);
+        let answer = guard.start(&url, &rebound);
+        assert_eq!(answer.status(), StatusCode::FORBIDDEN);
+    }
+
+    #[test]
+    fn the_shared_page_shows_and_accepts_no_change() {
+        let guard = Guard::of_shared_page("https://ops.example".to_owned());
+        let sent = headers(&[("host", "ops.example"), ("origin", "https://ops.example")]);
+        assert_eq!(guard.check(&Method::GET, &sent), Ok(()));
+        assert_eq!(guard.check(&Method::POST, &sent), Err(Refused::NoSession));
+        assert_eq!(guard.start_url(), None);
+        assert_eq!(guard.token(), None);
+    }
+}

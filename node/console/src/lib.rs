@@ -1,0 +1,434 @@
+//! `redlatch-console`, the pages on which a person sees what waits, decides, and stops. Each person runs their own.
+//!
+//! ```text
+//!   browser ══ loopback, guard ══▶ console ── the person's own client key, mutual TLS ──▶ nodes, sentinel
+//!                                     └── LiveView, read every second ──▶ overview, notifications
+//! ```
+//!
+//! The console renders the text that a person signs from an intent that it has proven itself. So the person trusts only
+//! their own computer. `console watch` serves one page for a whole company. That server could show one text and let
+//! people sign another, so it has no route on which anything can be signed or stopped.
+//!
+//! This crate must not depend on RocksDB or openraft, because persons build it on their laptops.
+
+#![forbid(unsafe_code)]
+
+mod ceremony;
+mod decision;
+mod diff;
+mod enrol;
+mod guard;
+mod live;
+mod mission_decision;
+mod missions;
+mod notify;
+mod overview;
+mod page;
+mod passkey;
+mod same_user;
+mod stop;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::serve::Listener;
+use clap::{Args, Subcommand};
+use futures::future::join_all;
+use redlatch_client::Failure;
+use redlatch_client::answer::Serving;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world;
+use redlatch_terminal::output::{self, note};
+use redlatch_terminal::{Common, Done};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+
+use guard::Guard;
+use live::LiveView;
+use notify::NotifySettings;
+use same_user::SameUserListener;
+
+/// How long the first page may wait for the nodes.
+const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long running requests may take after the console was told to stop.
+const LAST_ANSWERS: Duration = Duration::from_secs(3);
+
+/// Where readers of the shared page run their own console.
+const OWN_CONSOLE: &str = "http://localhost:7480";
+
+/// Options of `redlatch console`.
+#[derive(Args)]
+pub struct Console {
+    /// Port of the console on localhost. The constitution lists the addresses at which persons can approve.
+    #[arg(long, default_value_t = 7480)]
+    port: u16,
+    /// A clone of a repository, to show what a commit changes; may be repeated.
+    #[arg(long = "repository", value_name = "NAME=PATH-OR-URL", value_parser = repository)]
+    repositories: Vec<(String, String)>,
+    #[command(flatten)]
+    notify: NotifySettings,
+    #[command(subcommand)]
+    command: Option<ConsoleCommand>,
+}
+
+#[derive(Subcommand)]
+enum ConsoleCommand {
+    /// Create your passkeys in a browser on this computer.
+    Enrol(enrol::Enrol),
+    /// Serve a page for a whole company, behind a proxy. It shows and notifies, and cannot decide or stop.
+    Watch(SharedPage),
+}
+
+/// Options of `redlatch console watch`.
+#[derive(Args)]
+struct SharedPage {
+    /// Address on which the proxy reaches the page.
+    #[arg(long, value_name = "ADDRESS")]
+    listen: SocketAddr,
+    /// Address of the page for people, for example https://ops.example.
+    #[arg(long, value_name = "URL", value_parser = origin)]
+    origin: String,
+    #[command(flatten)]
+    notify: NotifySettings,
+}
+
+/// What the routes of a console share.
+pub(crate) struct ConsoleContext {
+    /// Opens a client for each action, so that changed files count at once.
+    pub(crate) common: Common,
+    /// Address of the console, for example `http://localhost:7480`.
+    pub(crate) origin: String,
+    /// Path or URL of a clone, by the organism's name of the repository.
+    pub(crate) repositories: BTreeMap<String, String>,
+    /// Whether this is the shared page, which cannot decide or stop.
+    pub(crate) shows_only: bool,
+    /// What scripts send back with each change.
+    token: Option<String>,
+    live: watch::Receiver<Arc<LiveView>>,
+}
+
+/// The routes of one part of the console.
+pub(crate) type Routes = Router<Arc<ConsoleContext>>;
+
+impl ConsoleContext {
+    /// Waits until the console has asked the nodes for the first time, but not for long.
+    async fn wait_for_first_view(&self) {
+        let is_known = |view: &Arc<LiveView>| view.origins.is_some() || view.problem.is_some();
+        let mut live = self.live.clone();
+        let _ = world::timeout(FIRST_VIEW_TIMEOUT, live.wait_for(is_known)).await;
+    }
+
+    /// The latest view of the organism.
+    pub(crate) fn live(&self) -> Arc<LiveView> {
+        Arc::clone(&self.live.borrow())
+    }
+}
+
+/// Reads `NAME=PATH-OR-URL`.
+fn repository(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        // Git would read a hyphen at the beginning as an option.
+        Some((name, place)) if !name.is_empty() && !place.is_empty() && !place.starts_with('-') => {
+            Ok((name.to_owned(), place.to_owned()))
+        }
+        _ => Err("expected NAME=PATH-OR-URL".to_owned()),
+    }
+}
+
+/// Reads a web origin, with or without a slash at its end.
+fn origin(text: &str) -> Result<String, String> {
+    let origin = text.strip_suffix('/').unwrap_or(text);
+    let host = origin
+        .strip_prefix("https://")
+        .or_else(|| origin.strip_prefix("http://"));
+    let is_host = |host: &str| {
+        let is_allowed =
+            |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || ".-:[]".contains(it);
+        !host.is_empty() && host.chars().all(is_allowed)
+    };
+    match host {
+        Some(host) if is_host(host) => Ok(origin.to_owned()),
+        _ => Err("expected https://HOST in lower case, without a path".to_owned()),
+    }
+}
+
+/// Serves the console until Ctrl-C.
+///
+/// # Errors
+/// [`Failure`] if the configuration is not valid, or if the port is taken.
+pub async fn run(arguments: Console, common: &Common) -> Done {
+    let Console {
+        port,
+        repositories,
+        notify,
+        command,
+    } = arguments;
+    match command {
+        None => run_own(port, repositories, notify, common).await,
+        Some(ConsoleCommand::Enrol(arguments)) => enrol::run(&arguments, common.output).await,
+        Some(ConsoleCommand::Watch(arguments)) => run_shared(arguments, common).await,
+    }
+}
+
+/// Runs a person's own console.
+async fn run_own(
+    port: u16,
+    repositories: Vec<(String, String)>,
+    mut notify: NotifySettings,
+    common: &Common,
+) -> Done {
+    // Report a missing key or a wrong option now, and not on the first page.
+    common.client("approver")?.key()?;
+    notify.webhook()?;
+    let listeners = listen_on_loopback(port).await?;
+    let origin = origin_of(&listeners, port);
+    notify.origin = origin.clone();
+    let guard = Arc::new(Guard::of_person(origin.clone()));
+    let (views, live) = watch::channel(Arc::default());
+    let context = Arc::new(ConsoleContext {
+        common: common.clone(),
+        origin,
+        repositories: repositories.into_iter().collect(),
+        shows_only: false,
+        token: guard.token(),
+        live: live.clone(),
+    });
+    let url = guard.start_url().unwrap_or_default();
+    announce(common, url, "only you should open this address")?;
+    let routes = guard::protect(own_routes(Arc::clone(&context)), guard);
+    let background = async {
+        let reading = live::follow(common.clone(), views);
+        let warning = warn_unlisted_origin(live.clone(), &context.origin);
+        futures::join!(reading, notify::run(notify, live.clone()), warning).0
+    };
+    tokio::select! {
+        () = serve(listeners, routes) => Ok(0),
+        never = background => match never {},
+    }
+}
+
+/// Runs the shared page.
+async fn run_shared(mut arguments: SharedPage, common: &Common) -> Done {
+    common.client("approver")?;
+    arguments.notify.webhook()?;
+    // The links in messages lead to the reader's own console, because the shared page has no page of an intent.
+    arguments.notify.origin = OWN_CONSOLE.to_owned();
+    let listener = listen(arguments.listen, "--listen").await?;
+    let guard = Arc::new(Guard::of_shared_page(arguments.origin.clone()));
+    let (views, live) = watch::channel(Arc::default());
+    let context = Arc::new(ConsoleContext {
+        common: common.clone(),
+        origin: arguments.origin.clone(),
+        repositories: BTreeMap::new(),
+        shows_only: true,
+        token: None,
+        live: live.clone(),
+    });
+    announce(common, arguments.origin, "this page only shows")?;
+    let routes = guard::protect(shared_routes(context), guard);
+    let background = async {
+        let reading = live::follow(common.clone(), views);
+        futures::join!(reading, notify::run(arguments.notify, live)).0
+    };
+    tokio::select! {
+        () = serve(vec![listener], routes) => Ok(0),
+        never = background => match never {},
+    }
+}
+
+/// Everything that a person can see and do in their own console.
+fn own_routes(context: Arc<ConsoleContext>) -> Router {
+    overview::routes()
+        .merge(decision::routes())
+        .merge(mission_decision::routes())
+        .merge(stop::routes())
+        .merge(page::assets())
+        .with_state(context)
+}
+
+/// The shared page has no route for a question, an answer or a RED. A company's server could show people one text and
+/// let them sign another.
+fn shared_routes(context: Arc<ConsoleContext>) -> Router {
+    overview::routes().merge(page::assets()).with_state(context)
+}
+
+fn announce(common: &Common, url: String, about: &str) -> Result<(), Failure> {
+    let answer = Serving { url };
+    output::print(common.output, &answer, |answer| {
+        output::lines(&[
+            ("open", answer.url.clone()),
+            ("note", about.to_owned()),
+            ("end", "Ctrl-C".to_owned()),
+        ])
+    })?;
+    Ok(())
+}
+
+/// Says in the terminal if no key of a person works at the console's address.
+async fn warn_unlisted_origin(mut live: watch::Receiver<Arc<LiveView>>, origin: &str) {
+    let Ok(view) = live.wait_for(|it| it.origins.is_some()).await else {
+        return;
+    };
+    if let Some(problem) = page::unlisted_origin(&view, origin) {
+        note(&problem);
+    }
+}
+
+/// Listens on 127.0.0.1, and on [::1] if this computer has it. Both are `localhost` for a browser, so no other program
+/// may have one of them. Other users of the computer cannot connect.
+///
+/// # Errors
+/// [`Failure`] if the port is taken.
+async fn listen_on_loopback(port: u16) -> Result<Vec<SameUserListener>, Failure> {
+    let first = listen(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "--port").await?;
+    // The system chooses a port for port 0.
+    let port = first.local_addr().map_or(port, |it| it.port());
+    let second = SocketAddr::from((Ipv6Addr::LOCALHOST, port));
+    let listeners = match TcpListener::bind(second).await {
+        Ok(second) => vec![first, second],
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+            return Err(not_bound(second, "--port", &error));
+        }
+        Err(_) => vec![first],
+    };
+    Ok(listeners.into_iter().map(SameUserListener::new).collect())
+}
+
+async fn listen(address: SocketAddr, option: &str) -> Result<TcpListener, Failure> {
+    let listener = TcpListener::bind(address).await;
+    listener.map_err(|error| not_bound(address, option, &error))
+}
+
+fn not_bound(address: SocketAddr, option: &str, error: &io::Error) -> Failure {
+    let port = address.port();
+    let text = match error.kind() {
+        io::ErrorKind::AddrInUse => format!("port {port} is taken on {}", address.ip()),
+        _ => format!("cannot listen on {address}: {error}"),
+    };
+    Failure::new(ExitCode::Unavailable, text).hint(format!(
+        "end the program that uses the port, perhaps another console, or choose another one with {option}"
+    ))
+}
+
+/// The address of a console for its own browser.
+fn origin_of(listeners: &[SameUserListener], port: u16) -> String {
+    let bound = listeners.first().and_then(|it| it.local_addr().ok());
+    format!(
+        "http://localhost:{}",
+        bound.map_or(port, |address| address.port())
+    )
+}
+
+/// Serves until Ctrl-C or SIGTERM, and lets running requests finish.
+async fn serve(listeners: Vec<impl Listener<Addr = SocketAddr>>, routes: Router) {
+    let servers = listeners.into_iter().map(|listener| {
+        axum::serve(listener, routes.clone())
+            .with_graceful_shutdown(world::stop_signal())
+            .into_future()
+    });
+    let stopped = async {
+        world::stop_signal().await;
+        world::sleep(LAST_ANSWERS).await;
+    };
+    tokio::select! {
+        _ = join_all(servers) => {}
+        () = stopped => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+    use http::{Method, Request, StatusCode};
+    use tower::ServiceExt;
+
+    use super::*;
+    use redlatch_terminal::output::Format;
+
+    /// A console that shows `view`.
+    pub(crate) fn context(shows_only: bool, view: LiveView) -> Arc<ConsoleContext> {
+        let (_, live) = watch::channel(Arc::new(view));
+        let common = Common {
+            config: None,
+            dir: None,
+            subject: None,
+            output: Format::Table,
+            deadline: 1,
+            command_line: Default::default(),
+        };
+        Arc::new(ConsoleContext {
+            common,
+            origin: "http://localhost:7480".to_owned(),
+            repositories: BTreeMap::new(),
+            shows_only,
+            token: None,
+            live,
+        })
+    }
+
+    async fn status(routes: &Router, method: Method, path: &str) -> StatusCode {
+        let request = Request::builder().method(method).uri(path);
+        let request = request.body(Body::empty()).expect("a request");
+        let answer = routes.clone().oneshot(request).await;
+        answer.expect("an answer").status()
+    }
+
+    #[tokio::test]
+    async fn the_shared_page_has_no_route_for_a_decision_or_a_stop() {
+        let intent = format!("/intents/{}", "ab".repeat(32));
+        let shared = shared_routes(context(true, LiveView::default()));
+        assert_eq!(status(&shared, Method::GET, "/").await, StatusCode::OK);
+        for (method, path) in [
+            (Method::GET, intent.clone()),
+            (Method::POST, format!("{intent}/question")),
+            (Method::POST, format!("{intent}/answer")),
+            (Method::GET, "/missions/m7".to_owned()),
+            (Method::POST, "/missions/m7/question".to_owned()),
+            (Method::POST, "/missions/m7/answer".to_owned()),
+            (Method::POST, "/red".to_owned()),
+        ] {
+            let found = status(&shared, method, &path).await;
+            assert_eq!(found, StatusCode::NOT_FOUND, "{path}");
+        }
+        let own = own_routes(context(false, LiveView::default()));
+        let raised = status(&own, Method::POST, "/red").await;
+        assert_eq!(raised, StatusCode::BAD_REQUEST, "an empty order");
+    }
+
+    #[tokio::test]
+    async fn a_taken_port_is_named() {
+        let taken = listen_on_loopback(0).await.expect("a free port");
+        let port = taken[0].local_addr().expect("an address").port();
+        let failure = listen_on_loopback(port).await.expect_err("taken");
+        assert!(failure.text.contains(&port.to_string()), "{failure}");
+        assert!(failure.to_string().contains("--port"), "{failure}");
+    }
+
+    #[test]
+    fn a_repository_cannot_pass_for_an_option_of_git() {
+        let pair = |name: &str, place: &str| Ok((name.to_owned(), place.to_owned()));
+        assert_eq!(
+            repository("demo=/srv/a=b.git"),
+            pair("demo", "/srv/a=b.git")
+        );
+        for wrong in ["", "demo", "=x", "demo=", "demo=--upload-pack=reboot"] {
+            assert!(repository(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn an_origin_has_no_path() {
+        assert_eq!(
+            origin("https://ops.example/"),
+            Ok("https://ops.example".to_owned())
+        );
+        for wrong in ["", "ops.example", "https://", "https://a/b", "https://a@b"] {
+            assert!(origin(wrong).is_err(), "{wrong}");
+        }
+    }
+}

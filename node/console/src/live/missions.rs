@@ -1,0 +1,97 @@
+//! Reads the live missions for the overview.
+
+use redlatch_client::in_force::InForce;
+use redlatch_client::mission::facts::{fetch_goal, fetch_state};
+use redlatch_client::mission::show::persons;
+use redlatch_client::{Client, Failure};
+use redlatch_proto::v1;
+use redlatch_types::MissionNumber;
+use redlatch_types::limits::MISSION_LEVEL;
+
+/// How many goals or states are fetched at most in one reading. The next reading fetches more.
+const FETCHES_MAX: usize = 16;
+
+/// A live mission on the overview.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ListedMission {
+    pub(crate) summary: v1::LiveMission,
+    /// Empty until it was fetched.
+    pub(crate) goal: String,
+    /// The persons who can confirm or judge now. Empty if the mission waits for something else.
+    pub(crate) persons: Vec<String>,
+}
+
+impl ListedMission {
+    pub(crate) fn waits_for_persons(&self) -> bool {
+        matches!(self.summary.next.as_str(), "confirm" | "judge")
+    }
+
+    /// Whether persons can answer now, and everything that they need to know is fetched.
+    pub(crate) fn has_question(&self) -> bool {
+        self.waits_for_persons() && !self.is_incomplete()
+    }
+
+    fn is_incomplete(&self) -> bool {
+        self.goal.is_empty() || self.waits_for_persons() && self.persons.is_empty()
+    }
+
+    /// Fetches what is missing. If no node answers in time, it stays missing until the next reading.
+    async fn complete(&mut self, client: &Client, rules: &InForce) {
+        let number = MissionNumber(self.summary.mission);
+        if self.goal.is_empty() {
+            self.goal = fetch_goal(client, number).await.unwrap_or_default();
+        }
+        if self.waits_for_persons()
+            && let Ok(Some((summary, state))) = fetch_state(client, number).await
+        {
+            self.persons = persons(&summary.next, &state, rules);
+        }
+    }
+}
+
+/// The live missions: the one with the slot, then the queue, then the drafts. `known` are those of the last reading.
+///
+/// # Errors
+/// [`Failure`] if no node lists them.
+pub(super) async fn read(
+    client: &Client,
+    rules: &InForce,
+    known: &[ListedMission],
+) -> Result<Vec<ListedMission>, Failure> {
+    // Below this level there are no missions, and older nodes do not know the call.
+    if rules.feature_level < MISSION_LEVEL {
+        return Ok(Vec::new());
+    }
+    let listed = client.nodes.missions(None, client.deadline()).await?;
+    let mut missions = Vec::new();
+    let mut fetches = 0;
+    for summary in listed.missions {
+        let earlier = known
+            .iter()
+            .find(|it| it.summary.mission == summary.mission);
+        let mut mission = ListedMission {
+            goal: earlier.map_or_else(String::new, |it| it.goal.clone()),
+            persons: earlier
+                .filter(|it| is_same_question(&it.summary, &summary))
+                .map_or_else(Vec::new, |it| it.persons.clone()),
+            summary,
+        };
+        if mission.is_incomplete() && fetches < FETCHES_MAX {
+            fetches += 1;
+            mission.complete(client, rules).await;
+        }
+        missions.push(mission);
+    }
+    missions.sort_by_key(|it| place_in_order(&it.summary));
+    Ok(missions)
+}
+
+fn is_same_question(earlier: &v1::LiveMission, now: &v1::LiveMission) -> bool {
+    (earlier.head, &earlier.next) == (now.head, &now.next)
+}
+
+/// First the slot, then the queue, then the drafts.
+pub(crate) fn place_in_order(mission: &v1::LiveMission) -> (bool, bool, u32, u64) {
+    let is_draft = mission.queue == 0;
+    (!mission.has_slot, is_draft, mission.queue, mission.mission)
+}

@@ -1,0 +1,322 @@
+//! Tells people that something needs them: a signed message to a webhook for each approval and each mission that waits
+//! for persons, and for each RED that the journal has latched.
+//!
+//! ```text
+//!   LiveView ─▶ new events ─▶ Queue ─▶ POST, signed ─▶ 2xx: done
+//!                               ▲           └─ other status, or no answer: again after a growing pause
+//!                               └───────────┘
+//! ```
+//!
+//! The signature follows [Standard Webhooks](https://www.standardwebhooks.com). A message has no effect on any
+//! decision. If it is lost, the console still shows what waits.
+
+mod queue;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use clap::Args;
+use hmac::{Hmac, Mac};
+use redlatch_client::{Failure, escape};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file;
+use redlatch_link::transport::{ExternalConnector, HttpService};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_model::view;
+use redlatch_proto::v1;
+use redlatch_terminal::output::{self, note};
+use redlatch_types::MissionNumber;
+use serde::Serialize;
+use sha2::Sha256;
+use tokio::sync::watch;
+use zeroize::Zeroizing;
+
+use super::live::missions::ListedMission;
+use super::live::{LiveView, waits_for_people};
+use queue::{Message, Queue};
+
+/// Timeout of one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Valid lengths of a secret, in bytes.
+const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
+
+/// Options for the webhook that gets notifications.
+#[derive(Args, Clone, Debug)]
+pub(super) struct NotifySettings {
+    /// Webhook that gets a message when an approval or a mission waits for persons, or a RED latches: https://…
+    #[arg(long, value_name = "URL", requires = "notify_secret")]
+    notify: Option<String>,
+    /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64.
+    #[arg(long, value_name = "FILE", requires = "notify")]
+    notify_secret: Option<PathBuf>,
+    /// PEM file with the only authorities that may have certified the webhook. Default: those of the system.
+    #[arg(long, value_name = "PEM")]
+    notify_authority: Option<PathBuf>,
+    /// Address of the console, for the links in the messages.
+    #[arg(skip)]
+    pub(super) origin: String,
+}
+
+/// The receiver of the messages, and the key that signs them.
+pub(super) struct Webhook {
+    service: HttpService,
+    key: Zeroizing<Vec<u8>>,
+}
+
+/// The body of a message.
+#[derive(Serialize)]
+struct Body<T> {
+    r#type: &'static str,
+    /// When the console noticed the event.
+    timestamp: String,
+    /// The event in one line, for chat services.
+    text: String,
+    data: T,
+}
+
+/// The data of `approval.waiting`.
+#[derive(Serialize)]
+struct WaitingApproval<'a> {
+    intent: &'a str,
+    action: &'a str,
+    change: &'a str,
+    resource: &'a str,
+    proposer: &'a str,
+    risk: &'a str,
+    approvers: &'a [String],
+    required: u32,
+    expires_at: String,
+    link: String,
+}
+
+/// The data of `mission.waiting`.
+#[derive(Serialize)]
+struct WaitingMission<'a> {
+    mission: &'a str,
+    goal: &'a str,
+    agent: &'a str,
+    /// What the persons do: `confirm` the scope, or `judge` a claim.
+    next: &'a str,
+    /// Who can do that.
+    persons: &'a [String],
+    link: String,
+}
+
+/// The data of `red.latched`.
+#[derive(Serialize)]
+struct LatchedRed<'a> {
+    /// Number of the latch, as text.
+    latch: String,
+    /// What is stopped, for people.
+    stop: &'a str,
+    link: String,
+}
+
+impl NotifySettings {
+    /// The configured webhook. `None` if there is none.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the wrong option or file.
+    pub(super) fn webhook(&self) -> Result<Option<Webhook>, Failure> {
+        let (Some(url), Some(secret)) = (&self.notify, &self.notify_secret) else {
+            return Ok(None);
+        };
+        let usage = |text: String| Failure::new(ExitCode::Usage, format!("--notify: {text}"));
+        let service = if url.starts_with("http://") {
+            HttpService::local(url).map_err(usage)?
+        } else {
+            let url = HttpService::parse_url(url).map_err(usage)?;
+            let connector = match &self.notify_authority {
+                Some(authority) => ExternalConnector::new(authority, None, "http/1.1")?,
+                None => ExternalConnector::with_system_roots(None)?,
+            };
+            HttpService::new(url, connector).through_system_proxy()
+        };
+        let key = read_secret(secret)?;
+        Ok(Some(Webhook { service, key }))
+    }
+}
+
+fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
+    parse_secret(&file::read_private(path)?).ok_or_else(|| {
+        let text = format!("--notify-secret: {} has no valid secret", path.display());
+        Failure::new(ExitCode::Usage, text)
+            .hint("a secret is whsec_ and 24 to 64 random bytes in base64")
+    })
+}
+
+fn parse_secret(text: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+    let text = std::str::from_utf8(text).ok()?.trim();
+    let key = BASE64_STANDARD.decode(text.strip_prefix("whsec_")?).ok()?;
+    let key = Zeroizing::new(key);
+    SECRET_BYTES.contains(&key.len()).then_some(key)
+}
+
+impl Webhook {
+    /// Sends a message once.
+    ///
+    /// # Errors
+    /// A sentence, if the receiver has not accepted it.
+    async fn send(&self, message: &Message) -> Result<(), String> {
+        let timestamp = (world::now_unix_ms() / 1_000).to_string();
+        let signature = sign(&self.key, &message.id, &timestamp, &message.body);
+        let headers = [
+            ("webhook-id", message.id.clone()),
+            ("webhook-timestamp", timestamp),
+            ("webhook-signature", signature),
+        ];
+        let told = self.service.tell(&headers, message.body.clone());
+        let status = world::timeout(ATTEMPT_TIMEOUT, told).await;
+        let status = status
+            .map_err(|_| "the webhook did not answer in time".to_owned())?
+            .map_err(|fault| format!("the webhook {fault}"))?;
+        match status.is_success() {
+            true => Ok(()),
+            false => Err(format!("the webhook answered with {}", status.as_u16())),
+        }
+    }
+}
+
+/// The value of the header `webhook-signature`.
+fn sign(key: &[u8], id: &str, timestamp: &str, body: &[u8]) -> String {
+    let mut code = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts every key");
+    code.update(format!("{id}.{timestamp}.").as_bytes());
+    code.update(body);
+    let code = code.finalize().into_bytes();
+    format!("v1,{}", BASE64_STANDARD.encode(code))
+}
+
+/// Sends messages until the console ends. Returns at once if no webhook is configured.
+pub(super) async fn run(settings: NotifySettings, mut live: watch::Receiver<Arc<LiveView>>) {
+    let webhook = match settings.webhook() {
+        Ok(Some(webhook)) => webhook,
+        Ok(None) => return,
+        Err(failure) => return note(&format!("no notifications: {}", failure.text)),
+    };
+    let mut queue = Queue::default();
+    loop {
+        let shown = Arc::clone(&live.borrow_and_update());
+        let now = Monotonic::now();
+        if add_events(&mut queue, &shown, &settings.origin, now) {
+            note("too many notifications wait for the webhook: the oldest ones are dropped");
+        }
+        if let Some(message) = queue.take_due(now) {
+            deliver(&webhook, message, &mut queue).await;
+            continue;
+        }
+        let is_closed = match queue.pause(now) {
+            None => live.changed().await.is_err(),
+            Some(pause) => matches!(world::timeout(pause, live.changed()).await, Ok(Err(_))),
+        };
+        if is_closed {
+            return;
+        }
+    }
+}
+
+/// Sends a message, and queues it again if the receiver does not accept it.
+async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue) {
+    let Err(why) = webhook.send(&message).await else {
+        return;
+    };
+    let (id, is_first) = (message.id.clone(), message.attempts == 0);
+    if !queue.retry(message, Monotonic::now()) {
+        note(&format!("notification {id} was not delivered: {why}"));
+    } else if is_first {
+        note(&format!("notification {id} is sent again later: {why}"));
+    }
+}
+
+/// Queues a message for every event that had none. Returns whether older messages had to make room.
+fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic) -> bool {
+    let mut is_full = false;
+    for stop in &shown.status.stops {
+        if let Some(latch) = view::latch_of_stop(stop) {
+            let id = format!("red-{}-{latch}", shown.status.organism);
+            is_full |= queue.add(id, true, || red_body(latch, stop, origin), now);
+        }
+    }
+    // The latest intent comes first in the view. If there are too many, it must stay in the queue.
+    let waiting = shown.intents.iter().rev();
+    for intent in waiting.filter(|it| waits_for_people(it)) {
+        let digest = hex::encode(&intent.intent_digest);
+        let id = format!("approval-{digest}");
+        let body = || approval_body(&digest, intent, origin);
+        is_full |= queue.add(id, false, body, now);
+    }
+    let missions = shown.missions.iter().flatten();
+    for mission in missions.filter(|it| it.has_question()) {
+        let number = MissionNumber(mission.summary.mission).id().to_string();
+        // Another event means another question.
+        let (organism, head) = (&shown.status.organism, mission.summary.head);
+        let id = format!("mission-{organism}-{number}.{head}");
+        let body = || mission_body(&number, mission, origin);
+        is_full |= queue.add(id, false, body, now);
+    }
+    is_full
+}
+
+fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> {
+    let data = WaitingMission {
+        mission: number,
+        goal: &mission.goal,
+        agent: &mission.summary.agent,
+        next: &mission.summary.next,
+        persons: &mission.persons,
+        link: format!("{origin}/missions/{number}"),
+    };
+    let (agent, next) = (data.agent, data.next);
+    let sentence = format!("mission {number} of {agent} waits for persons to {next}");
+    body("mission.waiting", chat_text(&sentence, &data.link), data)
+}
+
+fn approval_body(digest: &str, intent: &v1::LiveIntent, origin: &str) -> Vec<u8> {
+    let data = WaitingApproval {
+        intent: digest,
+        action: &intent.action,
+        change: &intent.change,
+        resource: &intent.resource,
+        proposer: &intent.proposer,
+        risk: &intent.risk,
+        approvers: &intent.approvers,
+        required: intent.required,
+        expires_at: output::time(intent.expires_at_ms),
+        link: format!("{origin}/intents/{digest}"),
+    };
+    let (proposer, action, resource) = (data.proposer, data.action, data.resource);
+    let sentence = format!("{proposer} waits for approval of {action} on {resource}");
+    body("approval.waiting", chat_text(&sentence, &data.link), data)
+}
+
+fn red_body(latch: u64, stop: &str, origin: &str) -> Vec<u8> {
+    let data = LatchedRed {
+        latch: latch.to_string(),
+        stop,
+        link: format!("{origin}/"),
+    };
+    let sentence = format!("a RED has stopped work, {stop}");
+    body("red.latched", chat_text(&sentence, &data.link), data)
+}
+
+/// One line for a chat. Slack reads `<…>` as a link or a mention, and an agent chooses the name of a branch.
+fn chat_text(sentence: &str, link: &str) -> String {
+    let text = escape::value(&format!("redlatch: {sentence}: {link}"));
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+}
+
+fn body<T: Serialize>(kind: &'static str, text: String, data: T) -> Vec<u8> {
+    let body = Body {
+        r#type: kind,
+        timestamp: output::time(world::now_unix_ms()),
+        text,
+        data,
+    };
+    serde_json::to_vec(&body).expect("text and numbers are JSON")
+}
+
+#[cfg(test)]
+mod tests;

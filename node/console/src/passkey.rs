@@ -1,0 +1,158 @@
+//! Which passkeys can sign on a page, and which one has signed.
+
+use std::collections::BTreeSet;
+
+use redlatch_client::Failure;
+use redlatch_client::approve::person::Person;
+use redlatch_journal::development::authenticator::SoftAssertion;
+use redlatch_link::exit::ExitCode;
+use redlatch_types::records::{AttestationClass, ConstitutionV1, HumanKeyV1};
+
+/// The passkeys among these keys of the person that work on a page of `origin`, and their relying party.
+///
+/// # Errors
+/// [`Failure`] if there are none, with what to do instead.
+pub(super) fn usable<'a>(
+    person: &'a Person<'_>,
+    keys: &[&'a HumanKeyV1],
+    origin: &str,
+) -> Result<(&'a str, Vec<&'a HumanKeyV1>), Failure> {
+    let name = person.name();
+    let constitution = &person.in_force().constitution;
+    if let Some(found) = of_origin(keys, constitution, origin) {
+        return Ok(found);
+    }
+    let passkeys = keys.iter().filter(|key| is_passkey(key));
+    let places = passkeys.filter_map(|key| constitution.relying_party_of(key));
+    let places: BTreeSet<&str> = places
+        .flat_map(|(_, origins)| origins.iter().map(|it| it.as_str()))
+        .collect();
+    let refused = |text: String| Failure::new(ExitCode::Refused, text);
+    Err(match (keys.is_empty(), places.is_empty()) {
+        (true, _) => refused(format!("{name} has no key that may decide this")).hint(
+            "create a passkey with redlatch console enrol, then enrol its record with redlatch propose key enrol",
+        ),
+        (false, true) => refused(format!("{name} has keys in files only, and a browser cannot use them"))
+            .hint("use redlatch approve or redlatch decline, or create a passkey with redlatch console enrol"),
+        (false, false) => refused(format!("the passkeys of {name} do not work at {origin}")).hint(format!(
+            "they work at {}; or create one for this address with redlatch console enrol",
+            Vec::from_iter(places).join(", ")
+        )),
+    })
+}
+
+/// The key that has signed.
+///
+/// # Errors
+/// [`Failure`] if it is none of these keys of the person.
+pub(super) fn signer<'a>(
+    person: &Person<'_>,
+    keys: &[&'a HumanKeyV1],
+    assertion: &SoftAssertion,
+) -> Result<&'a HumanKeyV1, Failure> {
+    let mut keys = keys.iter().copied();
+    let key = keys.find(|key| key.credential_id.0 == assertion.credential_id);
+    key.ok_or_else(|| {
+        let text = format!("this passkey is not one of {}", person.name());
+        Failure::new(ExitCode::Refused, text).hint("choose a passkey that is enrolled for you")
+    })
+}
+
+fn is_passkey(key: &HumanKeyV1) -> bool {
+    key.attestation_class != AttestationClass::Software
+}
+
+/// The passkeys that work at this origin. A browser signs for one relying party at a time, so all have the same one.
+fn of_origin<'a>(
+    keys: &[&'a HumanKeyV1],
+    constitution: &'a ConstitutionV1,
+    origin: &str,
+) -> Option<(&'a str, Vec<&'a HumanKeyV1>)> {
+    let rp_id = keys
+        .iter()
+        .find_map(|key| relying_party(key, constitution, origin))?;
+    let is_of_party =
+        |key: &&'a HumanKeyV1| relying_party(key, constitution, origin) == Some(rp_id);
+    Some((rp_id, keys.iter().copied().filter(is_of_party).collect()))
+}
+
+/// The relying party of a passkey that works at this origin.
+fn relying_party<'a>(
+    key: &HumanKeyV1,
+    constitution: &'a ConstitutionV1,
+    origin: &str,
+) -> Option<&'a str> {
+    let (rp_id, origins) = constitution.relying_party_of(key)?;
+    let works_here = is_passkey(key) && origins.iter().any(|it| it.as_str() == origin);
+    works_here.then(|| rp_id.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::{RelyingPartyV1, Text};
+    use redlatch_types::{Bytes, Digest};
+    use serde_json::json;
+
+    use super::*;
+    use crate::ceremony::signature_options;
+
+    const HERE: &str = "http://localhost:7480";
+
+    fn text(text: &str) -> Text {
+        Text::new(text).expect("a text")
+    }
+
+    /// A passkey with this id for a relying party.
+    fn passkey(like: &HumanKeyV1, id: u8, rp_id: &str) -> HumanKeyV1 {
+        HumanKeyV1 {
+            credential_id: Bytes(vec![id; 3]),
+            attestation_class: AttestationClass::Platform,
+            relying_party_optional: Some(text(rp_id)),
+            ..like.clone()
+        }
+    }
+
+    #[test]
+    fn offers_only_passkeys_that_work_at_the_address_of_the_page() {
+        let rules =
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+                .expect("a mode");
+        let mut constitution = rules.constitution;
+        constitution.relying_parties = vec![
+            RelyingPartyV1 {
+                rp_id: text("ops.example"),
+                origins: vec![text("https://ops.example")],
+            },
+            RelyingPartyV1 {
+                rp_id: text("here"),
+                origins: vec![text(HERE)],
+            },
+        ];
+        let file = &rules.human_keys[0];
+        let keys = [
+            passkey(file, 1, "ops.example"),
+            passkey(file, 0xfb, "here"),
+            passkey(file, 3, "here"),
+            HumanKeyV1 {
+                attestation_class: AttestationClass::Software,
+                ..passkey(file, 4, "here")
+            },
+        ];
+        let keys: Vec<&HumanKeyV1> = keys.iter().collect();
+        let (rp_id, usable) = of_origin(&keys, &constitution, HERE).expect("two passkeys");
+        let ids = usable.iter().map(|key| &*key.credential_id.0);
+        let options = signature_options(&Digest([0xff; 32]), rp_id, ids);
+        let expected = json!({
+            "challenge": "_".repeat(42) + "8",
+            "rpId": "here",
+            "allowCredentials": [
+                { "type": "public-key", "id": "-_v7" },
+                { "type": "public-key", "id": "AwMD" },
+            ],
+            "userVerification": "required",
+            "timeout": 120_000,
+        });
+        assert_eq!(options, expected);
+        assert!(of_origin(&keys, &constitution, "http://localhost:1").is_none());
+    }
+}

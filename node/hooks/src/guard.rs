@@ -1,0 +1,119 @@
+//! Checks regularly whether git still asks the gate, for `gate watch`, and reports the result.
+//!
+//! ```text
+//!   probe, every minute ─▶ log (each change) · readiness `git` · metric · signal `gate/REPOSITORY` to the sentinel
+//! ```
+//!
+//! A repository can lose its gate, for example if its hooks are deleted. Then git moves branches without a decision,
+//! and no stop holds them back.
+//!
+//! The checks run beside the rollbacks of `gate watch`, so a git process that hangs does not delay a rollback.
+
+use std::convert::Infallible;
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_link::exit::Failure;
+use redlatch_link::world;
+use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
+use redlatch_terminal::output::note;
+use tokio::signal::unix::Signal;
+
+use super::config::LoadedGate;
+use super::probe::{Fault, probe};
+use super::repository::Repository;
+use super::sentinel::Sentinel;
+
+const IS_ASKED: GaugeName = GaugeName::new("redlatch_gate_is_asked");
+/// Pause between two probes.
+const PROBE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The last reported result of the probe.
+pub(super) struct Guard {
+    ready: Condition,
+    is_asked: Gauge,
+    /// The last fault, if any.
+    fault: Option<Failure>,
+    /// Why the sentinel did not accept the last report, if it failed.
+    report_error: Option<String>,
+}
+
+impl Guard {
+    pub(super) fn new(diagnostics: &Diagnostics) -> Guard {
+        let help = "Whether git asks the gate, and the gate can answer.";
+        let unknown = "git has not been probed yet";
+        Guard {
+            ready: diagnostics.readiness.condition("git", unknown),
+            is_asked: diagnostics.metrics.gauge(IS_ASKED, help, &[]),
+            fault: None,
+            report_error: None,
+        }
+    }
+
+    /// Probes every minute, and after each SIGHUP.
+    pub(super) async fn rounds(
+        &mut self,
+        config: &Path,
+        repository: &Path,
+        hangup: &mut Signal,
+    ) -> Infallible {
+        loop {
+            let fault = probe_repository(repository).await.err();
+            self.show_fault(fault.as_ref());
+            // Read the configuration again each time. If it is unreadable, the probe has already reported that.
+            if let Ok(configured) = LoadedGate::load(config).await {
+                self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref())
+                    .await;
+            }
+            let _ = world::timeout(PROBE_INTERVAL, hangup.recv()).await;
+        }
+    }
+
+    fn show_fault(&mut self, fault: Option<&Fault>) {
+        self.is_asked.set(usize::from(fault.is_none()));
+        let failure = fault.map(|it| &it.failure);
+        match failure {
+            Some(failure) => self.ready.unmet(failure.text.clone()),
+            None => self.ready.met(),
+        }
+        if failure != self.fault.as_ref() {
+            match failure {
+                Some(failure) => note(&format!("redlatch: ALARM: {failure}")),
+                None => note("redlatch: git asks the gate again"),
+            }
+            self.fault = failure.cloned();
+        }
+    }
+
+    async fn report_to_sentinel(&mut self, sentinel: Option<&Sentinel>, fault: Option<&Fault>) {
+        let report_error = match sentinel {
+            Some(sentinel) => sentinel.report(signal_value(fault)).await.err(),
+            None => None,
+        };
+        if let Some(why) = report_error
+            .as_ref()
+            .filter(|_| report_error != self.report_error)
+        {
+            note(&format!(
+                "redlatch: the sentinel did not accept this gate's signal: {why}"
+            ));
+        }
+        self.report_error = report_error;
+    }
+}
+
+async fn probe_repository(repository: &Path) -> Result<(), Fault> {
+    match Repository::open(repository) {
+        Ok(repository) => probe(&repository).await,
+        Err(error) => Err(Fault::closed(repository, error.into())),
+    }
+}
+
+/// The value of the signal. 0: the gate answers. 1: every push is refused. 2: pushes pass without the gate.
+fn signal_value(fault: Option<&Fault>) -> i64 {
+    match fault {
+        None => 0,
+        Some(fault) if fault.is_open => 2,
+        Some(_) => 1,
+    }
+}

@@ -1,0 +1,285 @@
+//! The gate's git hooks, and `gate reconcile` for what interrupted pushes left open.
+//!
+//! ```text
+//!   pre-receive             ask actuator and nodes ▸ check receipt ▸ claim the effect ▸ exit 0
+//!   proc-receive            did pre-receive accept this push? ▸ git continues
+//!   reference-transaction   are the answers still fresh? ▸ exit 0 ▸ git moves the ref
+//!   post-receive            the ref has moved ▸ report `done`
+//! ```
+
+use std::io::Read;
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_client::environment;
+use redlatch_client::git::ObjectId;
+use redlatch_gate::hold_line::PossibleHolds;
+use redlatch_gate::push::{BRANCHES, enrolled};
+use redlatch_gate::{GateError, PendingWork, Refused, check_head, let_through, reconcile, settle};
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::waiting::waiting_for;
+use redlatch_terminal::output::note;
+use redlatch_types::records::{ActorKind, CandidatePushV1};
+use redlatch_types::{Envelope, IntentDigest};
+
+use super::config::LoadedGate;
+use super::repository::{HookEnvironment, Repository};
+use super::update::{self, Landing, Push, STDIN_BYTES_MAX};
+use super::{closed, installed, pass, probe, pusher};
+
+/// How often post-receive tries to report.
+const REPORT_ATTEMPTS_MAX: usize = 3;
+/// The kinds of subjects that may push candidates and evidence.
+const CANDIDATE_SENDERS: [ActorKind; 3] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator];
+
+/// Judges a push. Git moves the ref only after `Ok`.
+///
+/// # Errors
+/// [`GateError`]: git does not move the ref.
+pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
+    let stdin = read_stdin()?;
+    let repository = Repository::of_hook(&HookEnvironment::of_process())?;
+    let updates = update::parse(&stdin, repository.format)?;
+    if probe::is_probe(&updates) {
+        return Err(probe::answer(config, &repository).await);
+    }
+    let push = update::classify(updates, &push_options()?)?;
+    let mut configured = LoadedGate::load(config).await?;
+    let gate = &mut configured.gate;
+    // Ask the actuator before waiting for any node: it knows of a RED even if no node does.
+    let possible_holds = match &push {
+        Push::Landing(_, intent) => gate.check_holds_early(*intent).await?,
+        Push::Candidate(..) | Push::Evidence(..) => PossibleHolds::default(),
+    };
+    gate.catch_up().await?;
+    match push {
+        Push::Candidate(commit, client) => {
+            check_client(&mut configured, &client, &commit).await?;
+            repository.check_commit(&commit)?;
+            settle_earlier_pushes(&configured, &repository).await;
+            Ok(())
+        }
+        Push::Evidence(blob, digest, client) => {
+            check_client(&mut configured, &client, &blob).await?;
+            Ok(repository.check_evidence(&blob, &digest)?)
+        }
+        Push::Landing(landing, intent) => {
+            land(
+                &mut configured,
+                &repository,
+                &landing,
+                intent,
+                &possible_holds,
+            )
+            .await
+        }
+    }
+}
+
+/// Checks that the client may push candidates and evidence to this repository. A majority of the nodes must confirm its
+/// enrolment.
+async fn check_client(
+    configured: &mut LoadedGate,
+    client: &Envelope,
+    object: &ObjectId,
+) -> Result<(), GateError> {
+    let identity = configured.gate.identity().clone();
+    let signed = client
+        .open::<CandidatePushV1>()
+        .map_err(|_| Refused::ClientNotEnrolled)?;
+    let record = signed.record();
+    let is_about_this = signed.scope().organism_id == identity.organism
+        && record.repository == identity.repository
+        && record.object.0 == object.bytes();
+    // A revocation is final, so refuse a subject that is known as revoked without asking the nodes.
+    let stored_subject = configured.stored_subjects().holder(signed.key());
+    let is_revoked = stored_subject.is_some_and(|it| it.revoked_at_optional.is_some());
+    if !is_about_this || is_revoked {
+        return Err(Refused::ClientNotEnrolled.into());
+    }
+    let subjects = configured.subjects().await?;
+    let client_subject = enrolled(
+        &subjects,
+        signed.key(),
+        &CANDIDATE_SENDERS,
+        &identity.repository,
+    );
+    client_subject
+        .map(drop)
+        .ok_or(Refused::ClientNotEnrolled.into())
+}
+
+/// Settles earlier pushes and rollbacks. Their failure does not affect this push, because a candidate moves no branch.
+/// The next push or `gate watch` tries again.
+async fn settle_earlier_pushes(configured: &LoadedGate, repository: &Repository) {
+    let Ok(state) = configured.state(Duration::ZERO).await else {
+        return;
+    };
+    // Open the repository without the objects of this push, which are not accepted yet.
+    let settled = match Repository::open(&repository.folder) {
+        Ok(repository) => reconcile(&configured.gate, &repository, &state).await,
+        Err(error) => Err(error),
+    };
+    if let Err(error) = settled {
+        note(&format!(
+            "redlatch: an earlier landing or rollback is not settled yet: {error}"
+        ));
+    }
+}
+
+async fn land(
+    configured: &mut LoadedGate,
+    repository: &Repository,
+    landing: &Landing,
+    intent: IntentDigest,
+    possible_holds: &PossibleHolds,
+) -> Result<(), GateError> {
+    installed::check_transaction_hook(&repository.folder)?;
+    let requested_move = landing.as_move();
+    repository.check_commit(&landing.new)?;
+    check_head(repository, &requested_move)?;
+    repository.check_fast_forward(landing)?;
+    let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
+    let permit = configured.gate.permit(&requested_move, intent).await;
+    let permit = permit.map_err(|error| possible_holds.explain(error))?;
+    let state = configured.state(configured.gate.bounds().deadline).await?;
+    let gate = &mut configured.gate;
+    let until = let_through(gate, repository, &state, &permit, pusher.clone()).await?;
+    pass::issue(&repository.folder, &pusher, until)
+}
+
+/// Refuses branches that pre-receive did not accept. Needed because git silently skips a missing pre-receive hook.
+///
+/// # Errors
+/// [`GateError`] if a branch is refused, or if git does not follow its documented protocol.
+pub(crate) fn proc_receive() -> Result<(), GateError> {
+    let push = pusher::this_push()?;
+    let folder = HookEnvironment::of_process().directory;
+    let folder = folder.unwrap_or_else(|| ".".into());
+    let is_passed = push.is_some_and(|push| pass::check(Path::new(&folder), &push).is_ok());
+    let may_move = |reference: &str| is_passed || !reference.starts_with(BRANCHES);
+    let (mut input, mut output) = (std::io::stdin().lock(), std::io::stdout().lock());
+    match closed::answer(&mut input, &mut output, may_move) {
+        Ok(true) => Ok(()),
+        // The pass may also have expired while the push was waiting.
+        Ok(false) => Err(GateError::Unavailable(
+            "status_stale: the gate was not asked, or its answers expired before git moved the ref"
+                .into(),
+        )),
+        Err(error) => {
+            let text =
+                format!("git does not follow the protocol of the hook proc-receive: {error}");
+            Err(Failure::new(ExitCode::Error, text).into())
+        }
+    }
+}
+
+/// Called when git has locked the refs of a push and is about to move them. Git continues only after `Ok`.
+///
+/// # Errors
+/// [`GateError::Unavailable`] if a branch would move although the gate's answers have expired.
+pub(crate) fn reference_transaction() -> Result<(), GateError> {
+    let stdin = read_stdin()?;
+    // Without a push, a program on this host moves the ref in the repository's folder. The gate does not guard against
+    // that.
+    let Some(push) = pusher::this_push()? else {
+        return Ok(());
+    };
+    let names = stdin
+        .split(|byte| *byte == b'\n')
+        .filter_map(|line| line.rsplit(|byte| *byte == b' ').next());
+    if names
+        .into_iter()
+        .any(|it| it.starts_with(BRANCHES.as_bytes()))
+    {
+        let repository = HookEnvironment::of_process().directory;
+        pass::check(Path::new(&repository.unwrap_or_else(|| ".".into())), &push)?;
+    }
+    Ok(())
+}
+
+/// Reports the branches that git has moved. `gate reconcile` can report them later if this fails.
+///
+/// # Errors
+/// [`GateError`]. The refs have moved anyway.
+pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
+    let stdin = read_stdin()?;
+    let repository = Repository::of_hook(&HookEnvironment::of_process())?;
+    let updates = update::parse(&stdin, repository.format)?;
+    if !updates
+        .iter()
+        .any(|it| it.reference.as_str().starts_with(BRANCHES))
+    {
+        return Ok(());
+    }
+    let configured = LoadedGate::open(config).await?;
+    let gate = &configured.gate;
+    let state = configured.state(gate.bounds().deadline).await?;
+    let mut attempts = 1;
+    loop {
+        match settle(gate, &repository, &state).await {
+            Err(GateError::Unavailable(_) | GateError::Indeterminate(_))
+                if attempts < REPORT_ATTEMPTS_MAX =>
+            {
+                attempts += 1;
+            }
+            other => return other.map(drop),
+        }
+    }
+}
+
+/// Settles all open claims and rollbacks on the user's request.
+///
+/// # Errors
+/// [`GateError`].
+pub(crate) async fn reconcile_now(
+    config: &Path,
+    repository: &Path,
+) -> Result<PendingWork, GateError> {
+    let configured = LoadedGate::open(config).await?;
+    let gate = &configured.gate;
+    let repository = Repository::open(repository)?;
+    let state = configured.state(gate.bounds().deadline).await?;
+    reconcile(gate, &repository, &state).await
+}
+
+fn read_stdin() -> Result<Vec<u8>, GateError> {
+    let _waiting = waiting_for("the push on standard input: this command is a hook that git calls");
+    let mut bytes = Vec::new();
+    let read = std::io::stdin()
+        .lock()
+        .take(STDIN_BYTES_MAX + 1)
+        .read_to_end(&mut bytes);
+    match read {
+        Ok(count) if count as u64 <= STDIN_BYTES_MAX => Ok(bytes),
+        _ => Err(Refused::MalformedPush.into()),
+    }
+}
+
+/// The push options that git passes to the hook.
+fn push_options() -> Result<Vec<String>, GateError> {
+    let Some(count) = environment::text("GIT_PUSH_OPTION_COUNT") else {
+        return Ok(Vec::new());
+    };
+    let count: usize = count
+        .parse()
+        .ok()
+        .filter(|count| *count <= 64)
+        .ok_or(Refused::MalformedOption)?;
+    (0..count)
+        .map(|n| {
+            environment::text(&format!("GIT_PUSH_OPTION_{n}"))
+                .ok_or(Refused::MalformedOption.into())
+        })
+        .collect()
+}
+
+/// The failure that ends a hook. `redlatch land` parses its first line, so that line begins with a fixed word.
+pub(crate) fn hook_failure(error: GateError) -> Failure {
+    let failure = Failure::from(error);
+    let text = match failure.code {
+        ExitCode::Refused | ExitCode::Unavailable | ExitCode::Indeterminate => failure.text,
+        _ => format!("failed {}", failure.text),
+    };
+    Failure { text, ..failure }
+}

@@ -1,0 +1,167 @@
+//! Installs the gate in a bare repository: its git hooks, and the git settings that they need.
+
+mod forge;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use redlatch_client::git::Git;
+use redlatch_gate::GateError;
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_terminal::output::note;
+
+use super::account::Account;
+use super::closed;
+use super::installed::{self, HOOKS_PATH, MARK, PRE_RECEIVE, TRANSACTION};
+use super::probe::probe;
+use super::repository::Repository;
+use super::script::{program, quoted, script};
+
+/// The installed hooks. Each calls the subcommand of `redlatch gate` with the same name.
+const HOOKS: [&str; 4] = [PRE_RECEIVE, closed::HOOK, TRANSACTION, "post-receive"];
+
+/// Git settings that the gate needs. They are set in the repository, so no other configuration file is relied on.
+const SETTINGS: [(&str, &str); 9] = [
+    // Relative, so that the hooks move with the repository. Without this setting, hooks of the account or of the system
+    // could replace them.
+    (HOOKS_PATH, "hooks"),
+    // Git refuses every push if it does not find the gate's hooks or may not execute them.
+    (closed::SETTING, "refs"),
+    ("receive.advertisePushOptions", "true"),
+    ("receive.denyDeletes", "true"),
+    ("receive.denyNonFastForwards", "true"),
+    ("receive.shallowUpdate", "false"),
+    ("receive.fsckObjects", "true"),
+    ("transfer.fsckObjects", "true"),
+    // By default, git does not sync refs and loose objects. A power failure could then undo a landing reported as done.
+    ("core.fsync", "committed,reference"),
+];
+
+/// Installs the gate, and checks that git asks it.
+///
+/// # Errors
+/// [`GateError`]. Hooks of other programs are never overwritten.
+pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), GateError> {
+    forge::refuse(repository)?;
+    let opened = Repository::open(repository)?;
+    let folder = &opened.folder;
+    Account::of(folder)?.check_version().await?;
+    let config = absolute(config)?;
+    let program = program()?;
+    let hooks = folder.join("hooks");
+    fs::create_dir_all(&hooks).map_err(|source| io("create", &hooks, source))?;
+    for hook in HOOKS {
+        refuse_foreign(&hooks.join(hook))?;
+    }
+    let git = Git::of_directory(folder);
+    for (key, value) in SETTINGS {
+        git.run(&["config", "--local", "--replace-all", key, value])?;
+    }
+    for hook in HOOKS {
+        write_hook(&hooks.join(hook), &script(hook, &program, &config)?)?;
+    }
+    check(repository, &config).await
+}
+
+/// Checks that all hooks and settings are as [`install`] leaves them, and that git asks the gate.
+///
+/// # Errors
+/// [`GateError`] that names the difference.
+pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateError> {
+    forge::refuse(repository)?;
+    let repository = Repository::open(repository)?;
+    // Earlier releases installed neither this setting nor its hook.
+    let requires_hook = !setting(&repository.folder, closed::SETTING)?.is_empty();
+    for hook in HOOKS
+        .into_iter()
+        .filter(|it| requires_hook || *it != closed::HOOK)
+    {
+        let text = installed::find(&repository.folder, hook)?;
+        if !uses_configuration(&text, config)? {
+            let text = format!(
+                "hook {hook} does not use the configuration {}",
+                config.display()
+            );
+            return Err(Failure::new(ExitCode::Error, text)
+                .hint("run redlatch gate install again")
+                .into());
+        }
+    }
+    for (key, value) in SETTINGS {
+        let found = setting(&repository.folder, key)?;
+        if key == closed::SETTING && !requires_hook {
+            note(
+                "redlatch: if the gate's hooks were missing, git would move refs: run redlatch gate install again",
+            );
+        } else if key == HOOKS_PATH && Path::new(&found).is_absolute() {
+            // An earlier release wrote this absolute path. It is correct, because the hooks were found.
+            note(
+                "redlatch: the gate does not move with this repository yet: run redlatch gate install again",
+            );
+        } else if found != value {
+            return Err(differs(key));
+        }
+    }
+    Ok(probe(&repository).await.map_err(|fault| fault.failure)?)
+}
+
+/// Whether a hook uses this configuration file. Earlier releases wrote the path with its links resolved.
+fn uses_configuration(text: &str, config: &Path) -> Result<bool, GateError> {
+    let resolved = config.canonicalize().unwrap_or_else(|_| config.to_owned());
+    let (named, resolved) = (quoted(&absolute(config)?)?, quoted(&resolved)?);
+    Ok(text.contains(&named) || text.contains(&resolved))
+}
+
+/// The value of a setting in the repository's own configuration, or an empty string.
+fn setting(repository: &Path, key: &str) -> Result<String, GateError> {
+    let git = Git::of_directory(repository);
+    Ok(git.line(&["config", "--local", "--includes", "--default", "", key])?)
+}
+
+fn differs(what: &str) -> GateError {
+    let text = format!("git setting {what} does not have the value that the gate needs");
+    Failure::new(ExitCode::Error, text)
+        .hint("run redlatch gate install again")
+        .into()
+}
+
+fn refuse_foreign(hook: &Path) -> Result<(), GateError> {
+    match fs::read_to_string(hook) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        Ok(text) if text.contains(MARK) => Ok(()),
+        _ => {
+            let text = format!("{} exists, and redlatch did not write it", hook.display());
+            Err(Failure::new(ExitCode::Usage, text)
+                .hint("if no forge manages this repository, move that hook away, then run redlatch gate install again")
+                .into())
+        }
+    }
+}
+
+/// Replaces a hook atomically. Git silently skips a hook that is not executable, so there must be no such moment.
+fn write_hook(path: &Path, text: &str) -> Result<(), GateError> {
+    let temporary = path.with_extension("new");
+    file::replace_file(&temporary, text.as_bytes(), Access::Public).map_err(Failure::from)?;
+    fs::set_permissions(&temporary, fs::Permissions::from_mode(0o755))
+        .map_err(|source| io("change", &temporary, source))?;
+    fs::rename(&temporary, path).map_err(|source| io("rename into", path, source))?;
+    Ok(file::sync_folder(path).map_err(Failure::from)?)
+}
+
+/// The absolute path of an existing file, without resolving links.
+fn absolute(path: &Path) -> Result<PathBuf, GateError> {
+    let absolute = std::path::absolute(path).ok().filter(|it| it.exists());
+    absolute.ok_or_else(|| {
+        let missing = FileError::Missing {
+            path: path.to_owned(),
+        };
+        Failure::from(missing).into()
+    })
+}
+
+fn io(verb: &'static str, path: &Path, source: std::io::Error) -> GateError {
+    let path = path.to_owned();
+    Failure::from(FileError::Io { verb, path, source }).into()
+}

@@ -1,0 +1,168 @@
+//! `redlatch-hooks`, the command `redlatch gate`. It protects a git repository, so that a branch moves only by a committed intent.
+//!
+//! ```text
+//!   git push ─▶ receive-pack ─▶ pre-receive ──▶ nodes: receipt, claim, fresh statuses
+//!                   │ reference-transaction: refuse stale answers  ▲
+//!                   │ compare-and-swap of the ref                  │
+//!                   └─▶ post-receive ── outcome ───────────────────┘ ◀── reconcile, watch: what a killed push
+//!                                                                        left, and what a stop undoes
+//! ```
+//!
+//! Before git moves the ref, the gate claims the effect in the journal. Afterwards it reports the outcome of that
+//! claim. The crate `redlatch-gate` decides whether a ref may move. This crate connects it to git, with its hooks and
+//! refs. The gate does not judge the content of a commit: the verifiers do that before COMMIT.
+//!
+//! This crate must not judge a push itself: `redlatch-gate` does that. It runs only on Linux.
+
+#![forbid(unsafe_code)]
+
+mod account;
+mod attest;
+mod claims;
+mod closed;
+mod config;
+mod guard;
+mod hooks;
+mod install;
+mod installed;
+mod pass;
+mod probe;
+mod pusher;
+mod repository;
+mod script;
+mod sentinel;
+mod subjects;
+mod update;
+mod watch;
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use redlatch_client::Failure;
+use redlatch_client::answer::{GateIdentity, Installed, OpenClaims, count};
+use redlatch_link::exit::ExitCode;
+use redlatch_terminal::{Common, Done, check_not_copied, output};
+
+use crate::attest::Attest;
+
+/// Commands of a gate. `--config` names the gate's own configuration.
+#[derive(Subcommand)]
+pub enum GateCommand {
+    /// Git hook: accept or refuse a push.
+    PreReceive,
+    /// Git hook: let refs move only while the answers for the push are fresh.
+    ReferenceTransaction,
+    /// Git hook: refuse a push that the gate has not checked.
+    ProcReceive,
+    /// Git hook: report which branches have moved.
+    PostReceive,
+    /// Report the outcome of every open claim, and roll back what a stop has ordered.
+    Reconcile {
+        /// Path of the bare repository.
+        #[arg(long, value_name = "PATH")]
+        repo: PathBuf,
+    },
+    /// List the gate's open claims, and those that the journal has lost.
+    Claims,
+    /// Run `reconcile` continuously, as a service on the repository's host.
+    Watch {
+        /// Path of the bare repository.
+        #[arg(long, value_name = "PATH")]
+        repo: PathBuf,
+    },
+    /// Install the gate in a bare repository.
+    Install {
+        /// Path of the bare repository.
+        #[arg(long, value_name = "PATH")]
+        repo: PathBuf,
+    },
+    /// Check the gate's configuration, and its installation if a repository is named.
+    Check {
+        /// Path of the bare repository.
+        #[arg(long, value_name = "PATH")]
+        repo: Option<PathBuf>,
+    },
+    /// Run a command on exactly one commit and sign the result.
+    Attest(Box<Attest>),
+}
+
+/// Runs a command of the gate.
+///
+/// # Errors
+/// [`Failure`] with the exit code for the kind of error.
+pub async fn run(command: &GateCommand, common: &Common) -> Done {
+    match command {
+        GateCommand::PreReceive => hooks::pre_receive(&config(common)?)
+            .await
+            .map_err(hooks::hook_failure)?,
+        GateCommand::ReferenceTransaction => {
+            hooks::reference_transaction().map_err(hooks::hook_failure)?;
+        }
+        GateCommand::ProcReceive => hooks::proc_receive().map_err(hooks::hook_failure)?,
+        GateCommand::PostReceive => hooks::post_receive(&config(common)?)
+            .await
+            .map_err(hooks::hook_failure)?,
+        GateCommand::Reconcile { repo } => {
+            let pending = hooks::reconcile_now(&config(common)?, repo).await?;
+            let answer = OpenClaims {
+                open: count(pending.claims),
+                not_undone: count(pending.rollbacks),
+            };
+            output::print(common.output, &answer, |it| {
+                output::lines(&[
+                    ("open claims", it.open.to_string()),
+                    ("not undone", it.not_undone.to_string()),
+                ])
+            })?;
+            let repository = repository::Repository::open(repo)?;
+            probe::probe(&repository).await.map_err(|it| it.failure)?;
+        }
+        GateCommand::Claims => claims::run(&config(common)?, common.output).await?,
+        GateCommand::Watch { repo } => watch::run(&config(common)?, repo).await?,
+        GateCommand::Install { repo } => {
+            let config = config(common)?;
+            config::LoadedGate::load(&config).await?;
+            install::install(repo, &config).await?;
+            let answer = Installed {
+                installed: repo.display().to_string(),
+            };
+            output::print(common.output, &answer, |it| {
+                format!("installed  {}\n", it.installed)
+            })?;
+        }
+        GateCommand::Check { repo } => {
+            let config = config(common)?;
+            let gate = config::LoadedGate::load(&config).await?.gate;
+            if let Some(repo) = repo {
+                install::check(repo, &config).await?;
+            }
+            let answer = GateIdentity {
+                subject: gate.identity().subject.to_string(),
+                repository: gate.identity().repository.to_string(),
+            };
+            output::print(common.output, &answer, |it| {
+                format!("ok: {} of repository {}\n", it.subject, it.repository)
+            })?;
+        }
+        GateCommand::Attest(arguments) => {
+            return attest::run(Attest::clone(arguments), common).await;
+        }
+    }
+    Ok(0)
+}
+
+/// The file in `--config`, or the gate's configuration in the folder of `--dir`.
+fn config(common: &Common) -> Result<PathBuf, Failure> {
+    if let Some(file) = &common.config {
+        return Ok(file.clone());
+    }
+    let folder = common.dir.as_ref().ok_or_else(|| {
+        Failure::new(ExitCode::Usage, "no gate configuration")
+            .hint("pass --config PATH with the gate's configuration file")
+    })?;
+    let file = folder.join("clients/gate/gate.toml");
+    if file.is_file() {
+        check_not_copied(folder, &file)?;
+    }
+    Ok(file)
+}

@@ -1,0 +1,345 @@
+//! The bare repository behind a gate. Refuses repositories whose files could make git read other objects than named.
+
+use std::ffi::OsString;
+use std::io::ErrorKind::{NotADirectory, NotFound};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use redlatch_client::environment;
+use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId};
+use redlatch_gate::push::EVIDENCE_BYTES_MAX;
+use redlatch_gate::rules::settle::Pusher;
+use redlatch_gate::state::PusherId;
+use redlatch_gate::{GateError, Refused};
+use redlatch_link::exit::Failure;
+use redlatch_link::file::FileError;
+use redlatch_types::Digest;
+use redlatch_types::records::{RollbackOrderV1, Text};
+
+use super::update::Landing;
+use super::{installed, pass, pusher};
+
+/// Files that make a repository show other objects than its own, or fewer.
+const UNSAFE_FILES: [(&str, &str); 6] = [
+    ("info/grafts", "info/grafts"),
+    ("shallow", "shallow"),
+    ("objects/info/alternates", "objects/info/alternates"),
+    (
+        "objects/info/http-alternates",
+        "objects/info/http-alternates",
+    ),
+    ("commondir", "a common directory elsewhere"),
+    ("config.worktree", "a second configuration file"),
+];
+
+/// Variables that git sets for a hook, mainly about the location of received objects.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HookEnvironment {
+    /// `GIT_DIR`.
+    pub(crate) directory: Option<OsString>,
+    /// `GIT_QUARANTINE_PATH`.
+    pub(crate) quarantine: Option<OsString>,
+    /// `GIT_OBJECT_DIRECTORY`.
+    pub(crate) objects: Option<OsString>,
+    /// `GIT_ALTERNATE_OBJECT_DIRECTORIES`.
+    pub(crate) alternates: Option<OsString>,
+    /// `GIT_SHALLOW_FILE`.
+    pub(crate) shallow: Option<OsString>,
+}
+
+impl HookEnvironment {
+    /// Reads the variables of this process.
+    pub(crate) fn of_process() -> HookEnvironment {
+        let variable = |name| environment::variable(name).filter(|value| !value.is_empty());
+        HookEnvironment {
+            directory: variable("GIT_DIR"),
+            quarantine: variable("GIT_QUARANTINE_PATH"),
+            objects: variable("GIT_OBJECT_DIRECTORY"),
+            alternates: variable("GIT_ALTERNATE_OBJECT_DIRECTORIES"),
+            shallow: variable("GIT_SHALLOW_FILE"),
+        }
+    }
+}
+
+/// A repository that passed the safety checks.
+#[derive(Debug)]
+pub(crate) struct Repository {
+    /// Absolute path of the git directory.
+    pub(crate) folder: PathBuf,
+    /// Hash function for object ids.
+    pub(crate) format: ObjectFormat,
+    git: Git,
+}
+
+impl Repository {
+    /// Opens a repository, without the objects of a push in progress.
+    ///
+    /// # Errors
+    /// [`GateError`] if the repository is unsafe or git cannot read it.
+    pub(crate) fn open(folder: &Path) -> Result<Repository, GateError> {
+        let folder = absolute(folder)?;
+        refuse_unsafe_files(&folder)?;
+        let git = Git::of_directory(&folder);
+        if git.line(&["rev-parse", "--is-bare-repository"])? != "true" {
+            return Err(Refused::UnsafeRepository("a work tree").into());
+        }
+        if !git
+            .run(&["for-each-ref", "--count=1", "refs/replace/"])?
+            .is_empty()
+        {
+            return Err(Refused::UnsafeRepository("refs/replace/").into());
+        }
+        Ok(Repository {
+            format: git.format()?,
+            folder,
+            git,
+        })
+    }
+
+    /// Opens the repository of a hook, with the objects that are being received.
+    ///
+    /// # Errors
+    /// [`GateError`].
+    pub(crate) fn of_hook(environment: &HookEnvironment) -> Result<Repository, GateError> {
+        if environment.shallow.is_some() {
+            return Err(Refused::UnsafeRepository("a shallow push").into());
+        }
+        let folder = environment.directory.clone().unwrap_or_else(|| ".".into());
+        let mut repository = Repository::open(Path::new(&folder))?;
+        let own = repository.folder.join("objects");
+        if let Some(quarantine) = quarantine(environment, &own)? {
+            repository.git = Git::of_directory(&repository.folder)
+                .with("GIT_OBJECT_DIRECTORY", &quarantine)
+                .with("GIT_ALTERNATE_OBJECT_DIRECTORIES", &own);
+        }
+        Ok(repository)
+    }
+
+    /// Checks that the pushed commit exists, matches its id, and has no submodules.
+    ///
+    /// # Errors
+    /// [`GateError`].
+    pub(crate) fn check_commit(&self, id: &ObjectId) -> Result<(), GateError> {
+        self.git.commit(id, self.format)?;
+        if self.git.has_gitlinks(id)? {
+            return Err(Refused::Gitlink.into());
+        }
+        Ok(())
+    }
+
+    /// Checks that the pushed evidence is small enough, and matches its id and its digest.
+    ///
+    /// # Errors
+    /// [`GateError`].
+    pub(crate) fn check_evidence(&self, id: &ObjectId, digest: &Digest) -> Result<(), GateError> {
+        let size = self.git.line(&["cat-file", "-s", &id.to_string()])?;
+        if size
+            .parse::<u64>()
+            .map_or(true, |size| size > EVIDENCE_BYTES_MAX)
+        {
+            return Err(Refused::EvidenceName.into());
+        }
+        let bytes = self.git.run(&["cat-file", "blob", &id.to_string()])?;
+        if self.format.id_of("blob", &bytes).as_deref() != Some(id.bytes()) {
+            return Err(GitError::NotItself(id.to_string()).into());
+        }
+        if Digest::of(&bytes) != *digest {
+            return Err(Refused::EvidenceName.into());
+        }
+        Ok(())
+    }
+
+    /// Whether git holds the lock of this ref. With reftables, one lock covers all refs.
+    fn is_locked(&self, reference: &Text) -> bool {
+        let own = format!("{reference}.lock");
+        [own.as_str(), "reftable/tables.list.lock"]
+            .iter()
+            .any(|lock| exists(&self.folder.join(lock)))
+    }
+
+    /// Whether the repository's configuration sets the access rights of its files.
+    fn is_shared(&self) -> Result<bool, GateError> {
+        let key = "core.sharedRepository";
+        let found = self.git.line(&["config", "--default", "", key])?;
+        Ok(!matches!(found.as_str(), "" | "umask" | "false" | "0"))
+    }
+
+    /// Access rights for new files, independent of this process's umask: everybody who can read the refs folder may
+    /// read them.
+    fn file_mode(&self) -> Result<u32, GateError> {
+        let refs = self.folder.join("refs");
+        let found = fs::metadata(&refs).map_err(|source| FileError::Io {
+            verb: "read",
+            path: refs,
+            source,
+        });
+        let mode = found.map_err(Failure::from)?.permissions().mode();
+        Ok(0o600 | mode & 0o666)
+    }
+
+    /// Checks that the new commit is based on the branch's current head.
+    ///
+    /// # Errors
+    /// [`GateError`].
+    pub(crate) fn check_fast_forward(&self, landing: &Landing) -> Result<(), GateError> {
+        match &landing.old {
+            Some(old) if !self.git.is_ancestor(old, &landing.new)? => {
+                Err(Refused::NotFastForward.into())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl redlatch_gate::Repository for Repository {
+    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+        let format = "--format=%(objectname) %(refname) %(symref)";
+        let listed = self
+            .git
+            .line(&["for-each-ref", format, reference.as_str()])?;
+        for line in listed.lines() {
+            let mut parts = line.split(' ');
+            let (id, name) = (parts.next().unwrap_or(""), parts.next().unwrap_or(""));
+            if name != reference.as_str() {
+                continue;
+            }
+            if parts.next().is_some_and(|target| !target.is_empty()) {
+                return Err(Refused::AliasRef.into());
+            }
+            let id =
+                ObjectId::parse(id, self.format).ok_or(GitError::Unreadable("for-each-ref"))?;
+            return Ok(id.bytes().to_vec());
+        }
+        Ok(Vec::new())
+    }
+
+    fn swap(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+        let Some(git) = order.resource.git_ref() else {
+            return Err(Refused::IntentMismatch.into());
+        };
+        let reference = git.reference.as_str();
+        let (old, new) = (hex::encode(&order.old.0), hex::encode(&order.new.0));
+        let log_message = format!("redlatch: undone for latch {}", order.latch_epoch);
+        let mode = format!("core.sharedRepository=0{:o}", self.file_mode()?);
+        let own: &[&str] = if self.is_shared()? {
+            &[]
+        } else {
+            &["-c", &mode]
+        };
+        let begin = [own, &["update-ref", "--no-deref", "-m", &log_message]].concat();
+        let rest: &[&str] = if old.is_empty() {
+            &["-d", reference, &new]
+        } else {
+            &[reference, &old, &new]
+        };
+        match self.git.run(&[&begin[..], rest].concat()) {
+            Err(error) if self.head(&git.reference)? == order.new.0 => Err(error.into()),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher {
+        // Keep this order: a push that passed the last hook holds the lock until the ref has moved.
+        let cannot_move_ref = installed::has_transaction_hook(&self.folder)
+            && pass::is_expired(&self.folder, id)
+            && !self.is_locked(reference);
+        if cannot_move_ref {
+            Pusher::Gone
+        } else {
+            pusher::liveness(id)
+        }
+    }
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, GateError> {
+    path.canonicalize()
+        .map_err(|_| Refused::UnsafeRepository("no such folder").into())
+}
+
+fn refuse_unsafe_files(folder: &Path) -> Result<(), GateError> {
+    for (file, what) in UNSAFE_FILES {
+        if exists(&folder.join(file)) {
+            return Err(Refused::UnsafeRepository(what).into());
+        }
+    }
+    Ok(())
+}
+
+/// Whether a path exists. An unreadable entry counts as existing.
+fn exists(path: &Path) -> bool {
+    let is_none = |error: io::Error| matches!(error.kind(), NotFound | NotADirectory);
+    !fs::symlink_metadata(path).is_err_and(is_none)
+}
+
+/// Git's quarantine folder for received objects, if there is one. Refuses any other object store.
+fn quarantine(environment: &HookEnvironment, own: &Path) -> Result<Option<PathBuf>, GateError> {
+    let foreign = || GateError::from(Refused::UnsafeRepository("an object store elsewhere"));
+    let Some(named) = &environment.quarantine else {
+        return match (&environment.objects, &environment.alternates) {
+            (None, None) => Ok(None),
+            _ => Err(foreign()),
+        };
+    };
+    let folder = absolute(Path::new(named))?;
+    let objects = environment.objects.as_ref().ok_or_else(foreign)?;
+    let alternates = environment.alternates.as_ref().ok_or_else(foreign)?;
+    let inside = folder.parent() == Some(own)
+        && folder
+            .file_name()
+            .is_some_and(|name| is_quarantine(&name.to_string_lossy()));
+    let same = absolute(Path::new(objects))? == folder && absolute(Path::new(alternates))? == own;
+    if !inside || !same {
+        return Err(foreign());
+    }
+    refuse_alternates(&folder)?;
+    Ok(Some(folder))
+}
+
+/// Whether git uses this name for its quarantine: `incoming-…` before version 2.35, `tmp_objdir-…` since then.
+fn is_quarantine(name: &str) -> bool {
+    ["tmp_objdir-", "incoming-"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
+}
+
+fn refuse_alternates(quarantine: &Path) -> Result<(), GateError> {
+    if quarantine.join("info").symlink_metadata().is_ok() {
+        return Err(Refused::UnsafeRepository("alternates in the quarantine").into());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accepts_the_quarantine_folder_of_every_git() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let own = folder.path().canonicalize().expect("a path");
+        let found = |name: &str| {
+            let quarantine_folder = own.join(name);
+            fs::create_dir(&quarantine_folder).expect("made");
+            let environment = HookEnvironment {
+                quarantine: Some(quarantine_folder.clone().into()),
+                objects: Some(quarantine_folder.into()),
+                alternates: Some(own.clone().into()),
+                ..HookEnvironment::default()
+            };
+            quarantine(&environment, &own).is_ok()
+        };
+        assert!(found("tmp_objdir-incoming-a1b2c3") && found("incoming-a1b2c3"));
+        assert!(!found("pack"));
+    }
+
+    #[test]
+    fn a_path_below_a_file_does_not_exist() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let heads = folder.path().join("heads");
+        assert!(!exists(&heads));
+        // With reftables, `refs/heads` is a file.
+        fs::write(&heads, "").expect("written");
+        assert!(exists(&heads) && !exists(&heads.join("main.lock")));
+    }
+}

@@ -1,0 +1,103 @@
+//! Writes the shell script of a git hook, which calls this program by a path that survives upgrades.
+
+use std::path::{Path, PathBuf};
+
+use redlatch_client::environment;
+use redlatch_gate::GateError;
+use redlatch_link::exit::{ExitCode, Failure};
+
+use super::installed::{MARK, TRANSACTION};
+
+/// The script for `hook`, for a gate with the configuration file `config`.
+///
+/// The script tries `program` first, and then `redlatch` from the PATH. If neither runs, the push is refused.
+///
+/// # Errors
+/// [`GateError`] if a path is not valid Unicode.
+pub(super) fn script(hook: &str, program: &Path, config: &Path) -> Result<String, GateError> {
+    let condition = match hook {
+        TRANSACTION => "[ \"$1\" = prepared ] || exit 0\n",
+        _ => "",
+    };
+    let missing = format!(
+        "error: failed cannot run redlatch: tried {} and the PATH",
+        program.display()
+    );
+    let (program, config) = (quoted(program)?, quoted(config)?);
+    let missing = quoted(Path::new(&missing))?;
+    Ok(format!(
+        "#!/bin/sh\n{MARK}\n{condition}unset REDLATCH_DIR REDLATCH_CONFIG\n\
+         for program in {program} redlatch; do\n    \
+             \"$program\" --version </dev/null >/dev/null 2>&1 || continue\n    \
+             exec \"$program\" gate {hook} --config {config}\n\
+         done\n\
+         printf '%s\\n' {missing} ' hint: on the host of the repository, run redlatch gate install again' >&2\n\
+         exit 1\n"
+    ))
+}
+
+/// Quotes a path for sh.
+///
+/// # Errors
+/// [`GateError`] if the path is not valid Unicode.
+pub(super) fn quoted(path: &Path) -> Result<String, GateError> {
+    let text = path.to_str().ok_or_else(|| not_text(path))?;
+    Ok(format!("'{}'", text.replace('\'', r"'\''")))
+}
+
+fn not_text(path: &Path) -> GateError {
+    let text = format!("{} is not Unicode", path.display());
+    Failure::new(ExitCode::Usage, text).into()
+}
+
+/// The path by which this program was called, without resolving links. An upgrade changes the link and deletes the old
+/// target.
+///
+/// # Errors
+/// [`GateError`] if the system does not tell the path of this program.
+pub(super) fn program() -> Result<PathBuf, GateError> {
+    let running = std::env::current_exe().map_err(|error| {
+        Failure::new(
+            ExitCode::Error,
+            format!("cannot find this program's path: {error}"),
+        )
+    })?;
+    let is_this = |path: &PathBuf| path.canonicalize().is_ok_and(|it| it == running);
+    Ok(called_as().into_iter().find(is_this).unwrap_or(running))
+}
+
+/// The paths that the program name on the command line may refer to.
+fn called_as() -> Vec<PathBuf> {
+    let Some(word) = std::env::args_os().next().map(PathBuf::from) else {
+        return Vec::new();
+    };
+    let places = if word.components().count() > 1 {
+        vec![word]
+    } else {
+        let path = environment::variable("PATH").unwrap_or_default();
+        std::env::split_paths(&path)
+            .map(|folder| folder.join(&word))
+            .collect()
+    };
+    let absolute = places.iter().map(std::path::absolute);
+    absolute.filter_map(Result::ok).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_paths_with_spaces_and_quotes() {
+        let text = script(
+            "pre-receive",
+            Path::new("/opt/red latch"),
+            Path::new("/srv/it's.toml"),
+        );
+        let text = text.expect("a script");
+        assert!(text.starts_with("#!/bin/sh\n"));
+        assert!(text.contains("for program in '/opt/red latch' redlatch; do\n"));
+        let call = r#"exec "$program" gate pre-receive --config '/srv/it'\''s.toml'"#;
+        assert!(text.lines().any(|line| line.trim() == call), "{text}");
+    }
+}

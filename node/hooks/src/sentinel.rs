@@ -1,0 +1,68 @@
+//! The gate's reports to the sentinel.
+
+use std::time::Duration;
+
+use redlatch_gate::gate_config_error;
+use redlatch_link::exit::Failure;
+use redlatch_link::transport::{self, Dialer, Link};
+use redlatch_link::{PeerIdentity, Role, client_type, world};
+use redlatch_proto::v1;
+use redlatch_proto::v1::sentinel_client::SentinelClient;
+use redlatch_types::Name;
+use redlatch_types::records::RosterV1;
+
+/// Timeout for the sentinel's answer.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The sentinel to which the gate reports its signal.
+pub(crate) struct Sentinel {
+    link: Link,
+    signal: Name,
+}
+
+impl Sentinel {
+    /// A link to the sentinel in the roster, or `None` without an address. Not connected yet.
+    ///
+    /// # Errors
+    /// [`Failure`] if the address or a name is invalid.
+    pub(super) fn new(
+        dialer: &Dialer,
+        address: &str,
+        roster: &RosterV1,
+        repository: &Name,
+    ) -> Result<Option<Sentinel>, Failure> {
+        if address.is_empty() {
+            return Ok(None);
+        }
+        let wrong =
+            |error: &dyn std::fmt::Display| gate_config_error(&format!("`sentinel`: {error}"));
+        let (organism, name) = (dialer.identity().organism, roster.sentinel.name.as_str());
+        let peer = PeerIdentity::new(organism, Role::Sentinel, name);
+        let peer = peer.map_err(|error| wrong(&error))?;
+        let signal = Name::new(&format!("gate/{repository}"));
+        Ok(Some(Sentinel {
+            link: dialer.channel(address, &peer)?,
+            signal: signal.map_err(|error| wrong(&error))?,
+        }))
+    }
+
+    pub(super) async fn report(&self, value: i64) -> Result<(), String> {
+        let reading = v1::Reading {
+            name: self.signal.to_string(),
+            lowest: value,
+            highest: value,
+        };
+        let request = v1::ReportRequest {
+            readings: vec![reading],
+        };
+        let (channel, interceptor) = (self.link.channel(), self.link.interceptor());
+        let mut client: Client = SentinelClient::with_interceptor(channel, interceptor);
+        match world::timeout(REPORT_TIMEOUT, client.report(request)).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(status)) => Err(transport::status_text(&status)),
+            Err(late) => Err(late.to_string()),
+        }
+    }
+}
+
+type Client = client_type!(SentinelClient);

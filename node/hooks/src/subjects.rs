@@ -1,0 +1,84 @@
+//! Stores the subjects that changed after the genesis, in one file of the gate's state folder. A subject is an enrolled
+//! person, agent, gate or other program, with its key.
+//!
+//! ```text
+//!   genesis ─▶ stored changes ─▶ Subjects ─▶ answer of a majority of the nodes ─▶ stored, if it is new
+//! ```
+//!
+//! So a revoked subject stays revoked while no node answers, and a gate that was enrolled after the genesis knows its
+//! name.
+
+use std::path::Path;
+
+use minicbor::{Decode, Encode};
+use redlatch_client::rosters;
+use redlatch_gate::rules::subjects::Subjects;
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::file;
+use redlatch_types::records::{ClientIdentityV1, GenesisV1};
+use redlatch_types::{Canonical, OrganismId};
+
+/// Name of the file in the state folder.
+const FILE: &str = "subjects";
+/// Locked while the file is replaced.
+const LOCK: &str = "subjects.lock";
+
+/// The content of the file.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+struct StoredSubjectsV1 {
+    /// The organism to which the subjects belong.
+    #[n(0)]
+    organism: OrganismId,
+    /// Subjects that differ from the genesis, sorted by name.
+    #[n(1)]
+    subjects: Vec<ClientIdentityV1>,
+}
+
+/// Reads the stored subjects. Without a file, these are the subjects of the genesis.
+///
+/// # Errors
+/// [`Failure`] if the file is damaged or belongs to another organism.
+pub(super) fn read(folder: &Path, genesis: &GenesisV1) -> Result<Subjects, Failure> {
+    let path = folder.join(FILE);
+    let mut subjects = Subjects::founding(&genesis.subjects);
+    let Some(bytes) = file::read_if_exists(&path)? else {
+        return Ok(subjects);
+    };
+    let unusable = |what: &str| {
+        let text = format!("{} must not be used: {what}", path.display());
+        Failure::new(ExitCode::Error, text)
+                .hint("move the file away; the gate then asks the nodes again, and needs answers from a majority")
+    };
+    let stored =
+        StoredSubjectsV1::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
+    if stored.organism != genesis.organism_id() {
+        return Err(unusable("it belongs to another organism"));
+    }
+    subjects.take(&stored.subjects);
+    Ok(subjects)
+}
+
+/// Stores the answer of a majority durably. Returns all stored subjects.
+///
+/// # Errors
+/// [`Failure`] if the file cannot be read or written.
+pub(super) fn keep<'a>(
+    folder: &Path,
+    genesis: &GenesisV1,
+    agreed: impl IntoIterator<Item = &'a ClientIdentityV1>,
+) -> Result<Subjects, Failure> {
+    file::create_private_folder(folder)?;
+    let _held = rosters::lock(&folder.join(LOCK))?;
+    let mut subjects = read(folder, genesis)?;
+    if !subjects.take(agreed) {
+        return Ok(subjects);
+    }
+    let changed = subjects.all().filter(|it| !genesis.subjects.contains(it));
+    let record = StoredSubjectsV1 {
+        organism: genesis.organism_id(),
+        subjects: changed.cloned().collect(),
+    };
+    rosters::write(&folder.join(FILE), &record.to_canonical())?;
+    Ok(subjects)
+}

@@ -1,0 +1,212 @@
+//! `redlatch gate watch`: the gate's service on the repository's host. It carries out rollbacks without waiting for a
+//! push.
+//!
+//! ```text
+//!   every second ─▶ rollbacks ordered? ─▶ roll back, report
+//!   every minute ─▶ open claims of killed pushes, roster changes; `guard` probes whether git asks the gate
+//!   SIGHUP ─▶ read configuration, keys and certificates again      SIGTERM ─▶ finish the current step, then stop
+//! ```
+//!
+//! The service locks the gate's state only while it has something to do, so pushes can go on.
+
+use std::path::Path;
+use std::pin::pin;
+use std::time::Duration;
+
+use redlatch_gate::{GateError, PendingWork, is_due, reconcile};
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::world;
+use redlatch_service::diagnostics::{
+    self, CertificateStatus, Condition, Counter, CounterName, Diagnostics, Endpoint, Gauge,
+    GaugeName, Registry,
+};
+use redlatch_service::supervisor::{self, Notification};
+use redlatch_terminal::output::note;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use super::config::LoadedGate;
+use super::guard::Guard;
+use super::repository::Repository;
+
+/// Pause between two questions to the nodes.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// One round of this many checks everything, even if no rollback is ordered.
+const FULL_ROUND_EVERY: u32 = 60;
+
+const ROUNDS: CounterName = CounterName::new("redlatch_gate_rounds_total");
+const CLAIMS: GaugeName = GaugeName::new("redlatch_gate_claims_open_count");
+const ROLLBACKS: GaugeName = GaugeName::new("redlatch_gate_rollbacks_open_count");
+
+/// Metrics of the service.
+struct Metrics {
+    settled: Counter,
+    failed: Counter,
+    claims: Gauge,
+    rollbacks: Gauge,
+}
+
+impl Metrics {
+    fn new(registry: &Registry) -> Metrics {
+        let rounds = |result| registry.counter(ROUNDS, "Rounds.", &[("result", result)]);
+        Metrics {
+            settled: rounds("settled"),
+            failed: rounds("failed"),
+            claims: registry.gauge(CLAIMS, "Claims without an outcome.", &[]),
+            rollbacks: registry.gauge(ROLLBACKS, "Ordered rollbacks that are not done.", &[]),
+        }
+    }
+}
+
+/// The gate and the repository that it watches.
+struct Watch<'a> {
+    config: &'a Path,
+    repository: &'a Path,
+    configured: LoadedGate,
+    metrics: Metrics,
+    nodes: Condition,
+    certificate: CertificateStatus,
+    /// The last reported error. A repeated error is reported only once.
+    last_error: String,
+}
+
+/// Runs the service until the process is asked to stop.
+///
+/// # Errors
+/// [`Failure`] if the configuration or the repository is unusable at the start.
+pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure> {
+    let stopped = pin!(world::stop_signal());
+    let hangup = || {
+        signal(SignalKind::hangup()).map_err(|error| {
+            Failure::new(ExitCode::Error, format!("cannot receive signals: {error}"))
+        })
+    };
+    let (mut reload, mut probe_now) = (hangup()?, hangup()?);
+    let configured = LoadedGate::open(config).await?;
+    Repository::open(repository)?;
+    let diagnostics = Diagnostics::default();
+    let nodes = diagnostics.readiness.condition(
+        "nodes",
+        "no majority of the nodes has listed the open rollbacks yet",
+    );
+    let mut guard = Guard::new(&diagnostics);
+    let validity = configured.credentials.validity();
+    let certificate = CertificateStatus::new(&diagnostics, &validity, world::now_unix_ms());
+    let _endpoint = endpoint(configured.diagnostics.as_deref(), &diagnostics).await?;
+    let mut watch = Watch {
+        config,
+        repository,
+        configured,
+        metrics: Metrics::new(&diagnostics.metrics),
+        nodes,
+        certificate,
+        last_error: String::new(),
+    };
+    world::spawn(supervisor::feed_watchdog());
+    // Fails only if there is no supervisor.
+    let _ = supervisor::notify(Notification::Ready);
+    tokio::select! {
+        biased;
+        () = stopped => {}
+        () = watch.rounds(&mut reload) => {}
+        never = guard.rounds(config, repository, &mut probe_now) => match never {},
+    }
+    let _ = supervisor::notify(Notification::Stopping);
+    Ok(())
+}
+
+/// Serves health checks and metrics, if an address is configured.
+async fn endpoint(
+    address: Option<&str>,
+    diagnostics: &Diagnostics,
+) -> Result<Option<Endpoint>, Failure> {
+    let Some(address) = address else {
+        return Ok(None);
+    };
+    let address = address.parse().map_err(|_| {
+        let text = format!("gate configuration: `diagnostics` must be IP:PORT, not {address:?}");
+        Failure::new(ExitCode::Usage, text)
+    })?;
+    let diagnostics = diagnostics.clone();
+    // The endpoint creates its own runtime, which must not be dropped inside this one.
+    Ok(Some(
+        world::blocking(move || diagnostics::start(address, diagnostics)).await?,
+    ))
+}
+
+impl Watch<'_> {
+    async fn rounds(&mut self, hangup: &mut Signal) {
+        let mut round: u32 = 0;
+        loop {
+            let is_full = round.is_multiple_of(FULL_ROUND_EVERY);
+            round = round.wrapping_add(1);
+            match self.round(is_full).await {
+                Ok(pending) => self.record_success(pending),
+                Err(error) => self.record_failure(&error),
+            }
+            let validity = self.configured.credentials.validity();
+            self.certificate.show(&validity, world::now_unix_ms());
+            let woken = world::timeout(POLL_INTERVAL, hangup.recv()).await;
+            if matches!(woken, Ok(Some(()))) {
+                self.reload().await;
+                round = 0;
+            }
+        }
+    }
+
+    /// Rolls back what a stop has ordered. A full round also settles open claims. Returns `None` if it was not a full
+    /// round and there was nothing to roll back.
+    async fn round(&mut self, is_full: bool) -> Result<Option<PendingWork>, GateError> {
+        if is_full {
+            // If following the roster fails, continue with the known roster.
+            let _ = self.configured.gate.follow().await;
+        }
+        let gate = &self.configured.gate;
+        let repository = Repository::open(self.repository)?;
+        let open = gate.rollbacks().await?;
+        self.metrics.rollbacks.set(open.len());
+        self.nodes.met();
+        if !is_full && !is_due(&repository, &open)? {
+            return Ok(None);
+        }
+        let state = self.configured.state(gate.bounds().deadline).await?;
+        reconcile(gate, &repository, &state).await.map(Some)
+    }
+
+    fn record_success(&mut self, pending: Option<PendingWork>) {
+        self.metrics.settled.increment();
+        self.last_error.clear();
+        if let Some(pending) = pending {
+            self.metrics.claims.set(pending.claims);
+            self.metrics.rollbacks.set(pending.rollbacks);
+        }
+    }
+
+    fn record_failure(&mut self, error: &GateError) {
+        self.metrics.failed.increment();
+        let text = error.to_string();
+        if matches!(error, GateError::Unavailable(_)) {
+            self.nodes.unmet(text.clone());
+        }
+        if text != self.last_error {
+            note(&format!(
+                "redlatch: cannot settle claims and rollbacks yet: {text}"
+            ));
+            self.last_error = text;
+        }
+    }
+
+    async fn reload(&mut self) {
+        let opened = LoadedGate::open(self.config).await;
+        self.certificate.reloaded(opened.is_ok());
+        match opened {
+            Ok(configured) => self.configured = configured,
+            Err(failure) => {
+                let text = &failure.text;
+                note(&format!(
+                    "redlatch: reload failed, keeping the previous configuration: {text}"
+                ));
+                self.configured.credentials.refuse_reload(failure.text);
+            }
+        }
+    }
+}

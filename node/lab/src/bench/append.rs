@@ -1,0 +1,306 @@
+//! `redlatch bench append`: measures appends per second, with signed commands over mutual TLS.
+//!
+//! ```text
+//!   client ─ FreezeIntent ─▶ frozen ─ Withdraw ─▶ withdrawn ─ FreezeIntent ─▶ …      each answer is one append
+//! ```
+//!
+//! So the state does not grow. If a policy clause decides the proposed landing, its intent waits for a gate receipt
+//! that never comes, and only the journal works. Without such a clause, the verifiers judge every intent meanwhile.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_client::client::{Signer, Stamp, random};
+use redlatch_client::in_force::InForce;
+use redlatch_client::request::Request;
+use redlatch_client::{Client, Failure, intent, refused, unexpected_answer};
+use redlatch_journal::registry::classify;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::{Nodes, Retry, Submitted};
+use redlatch_link::world;
+use redlatch_terminal::output::note;
+use redlatch_terminal::{Common, Done};
+use redlatch_types::event::Accepted;
+use redlatch_types::records::{
+    ActionPayload, AuthorityVariant, GitRef, Ingress, LandPayload, ProposalV1, ResourceScope, Text,
+    WithdrawalV1,
+};
+use redlatch_types::{Bytes, IntentDigest, Scope, SubjectId};
+
+use super::load::{self, Load, Operation};
+
+/// How long a command is valid. This is short, so that the journal remembers few outcomes.
+const COMMAND_TTL_MS: u64 = 4_000;
+/// How long an intent is valid, in case a client cannot withdraw it.
+const INTENT_TTL_MS: u64 = 60_000;
+/// How often the current state time is fetched, once for all clients.
+const STATUS_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Args)]
+pub(super) struct Append {
+    #[command(flatten)]
+    load: Load,
+}
+
+pub(super) async fn run(arguments: &Append, common: &Common) -> Done {
+    let load = &arguments.load;
+    let clients = clients(common, load.clients).await?;
+    let measured = load::run(load, clients, "append").await?;
+    load::report("append", load, &measured, common)
+}
+
+/// Creates clients that append to the journal.
+///
+/// # Errors
+/// [`Failure`] if no node answers, or if the journal refuses the first intent.
+pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<AppendClient>, Failure> {
+    let client = common.current_client("agent").await?;
+    let proposer = Proposer::new(&client).await?;
+    if !proposer.is_decided_by_clause {
+        note("the verifiers judge each intent meanwhile, because no policy clause decides it");
+    }
+    // This moves state time on, and shows any refusal before the measurement.
+    proposer.propose_and_withdraw(&client).await?;
+    let leader = Vec::from_iter(super::leader(&client).await);
+    let connections = super::connections(&client, &leader, count).await?;
+    let stamp = client.stamp(COMMAND_TTL_MS).await?;
+    let context = Arc::new(Context {
+        proposer,
+        scope: stamp.scope,
+        state_time: AtomicU64::new(stamp.state_time),
+        deadline: client.deadline(),
+    });
+    world::spawn(refresh_state_time(
+        client.nodes.clone(),
+        Arc::downgrade(&context),
+    ));
+    let client = |nodes| AppendClient {
+        nodes,
+        context: Arc::clone(&context),
+        frozen: None,
+    };
+    Ok(connections.into_iter().map(client).collect())
+}
+
+/// The average size of the two commands that a client sends in turn.
+///
+/// # Errors
+/// [`Failure`] if no node answers.
+pub(super) async fn command_bytes(common: &Common) -> Result<usize, Failure> {
+    let client = common.current_client("agent").await?;
+    let proposer = Proposer::new(&client).await?;
+    let stamp = client.stamp(COMMAND_TTL_MS).await?;
+    let request = Request::unrepeatable();
+    let freeze = proposer.freeze(&stamp, &request);
+    let withdraw = proposer.withdraw(&stamp, &request, IntentDigest(random()));
+    Ok((freeze.len() + withdraw.len()) / 2)
+}
+
+/// Freezes an intent and withdraws it. Returns its digest.
+///
+/// # Errors
+/// [`Failure`] if no node answers, or if the journal refuses a command.
+pub(super) async fn withdrawn_intent(client: &Client) -> Result<IntentDigest, Failure> {
+    let proposer = Proposer::new(client).await?;
+    proposer.propose_and_withdraw(client).await
+}
+
+/// A subject with a proposal that it repeats.
+struct Proposer {
+    signer: Signer,
+    proposal: ProposalV1,
+    /// Whether a policy clause decides the proposal, not the verifiers.
+    is_decided_by_clause: bool,
+}
+
+impl Proposer {
+    async fn new(client: &Client) -> Result<Proposer, Failure> {
+        let (signer, in_force) = client.signer().await?;
+        let now = client.signed_status().await?.record().state_time;
+        let by_clause = landing_by_clause(&in_force, &signer.subject.subject_id, now);
+        let is_decided_by_clause = by_clause.is_some();
+        let payload = match by_clause {
+            Some(payload) => payload,
+            None => landing_by_grant(&in_force)?,
+        };
+        let proposal = intent::proposal(&signer, &in_force, payload, None, now)?;
+        Ok(Proposer {
+            signer,
+            proposal,
+            is_decided_by_clause,
+        })
+    }
+
+    async fn propose_and_withdraw(&self, client: &Client) -> Result<IntentDigest, Failure> {
+        let request = Request::unrepeatable();
+        let freeze = client.submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| {
+            self.freeze(stamp, &request)
+        });
+        let digest = match freeze.await?.accepted().map_err(refused)? {
+            Accepted::Frozen(digest) => digest,
+            other => return Err(unexpected_answer(&other)),
+        };
+        let request = Request::unrepeatable();
+        let withdraw = client.submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| {
+            self.withdraw(stamp, &request, digest)
+        });
+        withdraw.await?.accepted().map_err(refused)?;
+        Ok(digest)
+    }
+
+    fn freeze(&self, stamp: &Stamp, request: &Request) -> Vec<u8> {
+        let mut proposal = self.proposal.clone();
+        proposal.expires_at = stamp.state_time + INTENT_TTL_MS;
+        self.signer.freeze(stamp, request, &proposal)
+    }
+
+    fn withdraw(&self, stamp: &Stamp, request: &Request, intent_digest: IntentDigest) -> Vec<u8> {
+        let withdrawal = WithdrawalV1 {
+            intent_digest,
+            reason: Text::lossy("bench"),
+        };
+        self.signer.withdraw(stamp, request, &withdrawal)
+    }
+}
+
+/// A landing that a policy clause decides and a grant of the subject covers, if there is one.
+fn landing_by_clause(in_force: &InForce, subject: &SubjectId, now: u64) -> Option<ActionPayload> {
+    let (mode, level) = (in_force.epoch.active_mode, in_force.feature_level);
+    let clauses = &in_force.constitution.policy_clauses;
+    let scopes = clauses.iter().flat_map(|it| &it.resource_environment_scope);
+    scopes.map(landing).find(|payload| {
+        let action = classify(Ingress::Cli, payload, mode, level, clauses);
+        action.is_ok_and(|it| it.variant == AuthorityVariant::Policy)
+            && in_force.grant(subject, payload, now).is_some()
+    })
+}
+
+/// A landing in a repository that a grant names.
+fn landing_by_grant(in_force: &InForce) -> Result<ActionPayload, Failure> {
+    let grants = in_force.grants.iter();
+    let mut scopes = grants.flat_map(|(grant, _)| &grant.resource_environment_scope);
+    scopes.next().map(landing).ok_or_else(|| {
+        let text = "the organism has no grants, which the benchmark needs";
+        Failure::new(ExitCode::Refused, text)
+    })
+}
+
+/// The landing of a commit that does not exist, so that no one can carry it out.
+fn landing(scope: &ResourceScope) -> ActionPayload {
+    ActionPayload::Land(LandPayload {
+        resource: GitRef {
+            repository: scope.repository.clone(),
+            reference: Text::lossy(&format!("{}bench", scope.ref_prefix)),
+        },
+        old: Bytes::default(),
+        new: Bytes(random().0.to_vec()),
+    })
+}
+
+/// What all clients share.
+struct Context {
+    proposer: Proposer,
+    scope: Scope,
+    /// State time in the latest signed status.
+    state_time: AtomicU64,
+    deadline: Duration,
+}
+
+impl Context {
+    fn stamp(&self) -> Stamp {
+        let state_time = self.state_time.load(Ordering::Relaxed);
+        Stamp {
+            scope: self.scope,
+            state_time,
+            expires_at: state_time + COMMAND_TTL_MS,
+        }
+    }
+}
+
+/// Fetches the state time until the last client is gone.
+async fn refresh_state_time(nodes: Nodes, context: Weak<Context>) {
+    loop {
+        world::sleep(STATUS_INTERVAL).await;
+        let Some(context) = context.upgrade() else {
+            return;
+        };
+        // Ignore errors: the next attempt follows soon, and commands stay valid for longer.
+        if let Ok(status) = nodes.fetch_any_status(random(), context.deadline).await {
+            let state_time = status.record().state_time;
+            context.state_time.fetch_max(state_time, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Freezes an intent, withdraws it, freezes the next one, …
+pub(super) struct AppendClient {
+    nodes: Nodes,
+    context: Arc<Context>,
+    /// The intent to withdraw next.
+    frozen: Option<IntentDigest>,
+}
+
+impl Operation for AppendClient {
+    async fn perform(&mut self) -> Result<(), String> {
+        let request = Request::unrepeatable();
+        let stamp = self.context.stamp();
+        let proposer = &self.context.proposer;
+        // If a withdrawal fails, the intent expires by itself.
+        let command = match self.frozen.take() {
+            Some(digest) => proposer.withdraw(&stamp, &request, digest),
+            None => proposer.freeze(&stamp, &request),
+        };
+        // With another retry rule, each client would also ask the followers if the leader is slow. They cannot answer,
+        // and their work would slow the leader further.
+        let (retry, deadline) = (Retry::Never, self.context.deadline);
+        let submitted = self
+            .nodes
+            .submit(&command, &retry, deadline, Duration::ZERO)
+            .await;
+        match submitted.map(Submitted::accepted) {
+            Ok(Ok(Accepted::Frozen(digest))) => self.frozen = Some(digest),
+            Ok(Ok(_)) => {}
+            Ok(Err(refusal)) => return Err(refusal.code().to_owned()),
+            Err(error) => return Err(super::kind(&error)),
+        }
+        Ok(())
+    }
+
+    async fn finish(&mut self) {
+        if self.frozen.is_some() {
+            // Ignore errors: the intent expires by itself.
+            let _ = self.perform().await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::{ActionClass, PolicyClauseV1, RiskClass};
+
+    use super::*;
+
+    #[test]
+    fn proposes_a_landing_that_a_clause_decides_and_a_grant_covers() {
+        let mut rules =
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+                .expect("a mode");
+        let grant = rules.grants[0].0.clone();
+        let by_clause = |rules: &InForce| landing_by_clause(rules, &grant.subject_id, 0);
+        assert!(by_clause(&rules).is_none(), "there is no clause");
+        rules.constitution.policy_clauses.push(PolicyClauseV1 {
+            clause_id: "bench".parse().expect("a name"),
+            action_classes: vec![ActionClass::Land],
+            risk_domains: vec![RiskClass::Low],
+            resource_environment_scope: grant.resource_environment_scope.clone(),
+            required_gates: Vec::new(),
+            runners: Vec::new(),
+        });
+        let payload = by_clause(&rules).expect("a landing");
+        assert!(payload.resource().to_string().ends_with("bench"));
+        rules.grants.clear();
+        assert!(by_clause(&rules).is_none(), "no grant covers it");
+    }
+}

@@ -1,0 +1,291 @@
+//! `redlatch bench --beside etcd`: puts the same load on redlatch and on etcd, and compares redlatch with its targets.
+//!
+//! ```text
+//!   an own organism, verifiers, sentinel and actuator paused ─┐   for 1, 64 and 256 clients:
+//!   three members of etcd on the same disk                   ─┴─▶ redlatch, etcd, etcd, redlatch ─▶ ratios
+//!   the same with all nine processes awake ─▶ decisions ─▶ REDs ─▶ leaders killed
+//! ```
+//!
+//! The two systems take turns, because the speed of a disk changes within minutes. What takes longer than all of this
+//! has a row with the command that measures it.
+
+mod machine;
+mod rows;
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use redlatch_client::Failure;
+use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
+use redlatch_link::build_id::build_id;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::waiting::waiting_for;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::{Common, Done, output};
+
+use super::etcd::{self, Etcd};
+use super::load::{self, Load, Measured, Operation};
+use super::organism::Organism;
+use super::{append, decide, recovery, red};
+use rows::{Target, row};
+
+/// Numbers of clients with which both systems are measured.
+const CLIENTS: [u16; 3] = [1, 64, 256];
+/// The processes that pause while only the journal is measured.
+const PARTIES: [&str; 6] = ["v1", "v2", "v3", "v4", "sentinel", "actuator"];
+/// REDs per second. Two runs raise fewer REDs than an organism allows. Each run measures about 56, which are too few for
+/// a p99, so the longest one counts.
+const REDS_PER_SECOND: f64 = 7.0;
+/// Seconds that the clients for REDs get to connect to a saturated journal.
+const RED_START_S: u32 = 3;
+/// How often the leader is killed.
+const KILLS: u32 = 5;
+/// How long the verifiers may take to cosign what the journal has done in earlier runs.
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(60);
+/// Pause between two checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The names of the two systems.
+const REDLATCH: &str = "redlatch";
+const ETCD: &str = "etcd";
+/// The turns with each number of clients. If the disk steadily becomes slower, this order favours neither system.
+const TURNS: [&str; 4] = [REDLATCH, ETCD, ETCD, REDLATCH];
+
+/// A system to compare with.
+#[derive(Clone, Copy, ValueEnum)]
+pub(super) enum System {
+    /// Three members of etcd. The program etcd must be installed.
+    Etcd,
+}
+
+pub(super) async fn run(common: &Common) -> Done {
+    let comparison = compare(common).await?;
+    output::print(common.output, &comparison, rows::text)?;
+    Ok(0)
+}
+
+async fn compare(common: &Common) -> Result<Comparison, Failure> {
+    let load_before = machine::load();
+    let version = etcd::version().await?;
+    let mut organism = Organism::start().await?;
+    let machine = machine::describe(organism.folder(), load_before);
+    let runs = measure_both(&mut organism, common).await?;
+    let mut rows = rows::beside_etcd(&runs);
+    let own = organism.common(common);
+    rows.push(decision(&own).await?);
+    rows.push(red_under_load(&own).await?);
+    rows.push(next_commit(&mut organism, common).await?);
+    rows.extend(rows::of_other_commands());
+    let now = output::time(world::now_unix_ms());
+    let profile = match cfg!(debug_assertions) {
+        true => "dev",
+        false => "release",
+    };
+    Ok(Comparison {
+        date: now.split('T').next().unwrap_or_default().to_owned(),
+        build: format!("{} {}", env!("CARGO_PKG_VERSION"), build_id()),
+        profile: profile.to_owned(),
+        beside: format!("{ETCD} {version}"),
+        machine,
+        rows,
+        runs,
+    })
+}
+
+/// Measures both systems while only the journal works, and then while all processes work.
+async fn measure_both(
+    organism: &mut Organism,
+    common: &Common,
+) -> Result<Vec<ComparedRun>, Failure> {
+    let own = organism.common(common);
+    let etcd = Etcd::start(organism).await?;
+    organism.pause(&PARTIES);
+    let mut runs = take_turns(organism, &etcd, &own, false).await?;
+    organism.resume(&PARTIES);
+    organism.until_ready().await?;
+    runs.extend(take_turns(organism, &etcd, &own, true).await?);
+    Ok(runs)
+}
+
+async fn take_turns(
+    organism: &Organism,
+    etcd: &Etcd,
+    own: &Common,
+    all_awake: bool,
+) -> Result<Vec<ComparedRun>, Failure> {
+    let value_bytes = append::command_bytes(own).await?;
+    let names = organism.names();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut runs = Vec::new();
+    for clients in CLIENTS {
+        let load = closed_loop(clients);
+        for system in TURNS {
+            if all_awake {
+                until_witnessed(own).await?;
+            }
+            let run = if system == REDLATCH {
+                let appends = append::clients(own, clients).await?;
+                measure(&load, appends, system, || organism.cpu_seconds(&names)).await?
+            } else {
+                let puts = etcd.clients(clients, value_bytes).await?;
+                measure(&load, puts, system, || etcd.cpu_seconds()).await?
+            };
+            runs.push(ComparedRun { all_awake, ..run });
+        }
+    }
+    Ok(runs)
+}
+
+fn closed_loop(clients: u16) -> Load {
+    Load {
+        clients,
+        rate: None,
+        seconds: 8,
+        warmup: 2,
+    }
+}
+
+/// Puts load on one system. `cpu_seconds` returns the processor time that its processes have used so far.
+async fn measure<O: Operation>(
+    load: &Load,
+    clients: Vec<O>,
+    system: &'static str,
+    cpu_seconds: impl Fn() -> f64,
+) -> Result<ComparedRun, Failure> {
+    let after_warmup = async {
+        world::sleep(Duration::from_secs(load.warmup.into())).await;
+        cpu_seconds()
+    };
+    let (measured, cpu_before) = tokio::join!(load::run(load, clients, system), after_warmup);
+    let (measured, cpu) = (measured?, cpu_seconds() - cpu_before);
+    Ok(ComparedRun {
+        system: system.to_owned(),
+        all_awake: false,
+        clients: load.clients,
+        seconds: load.seconds,
+        operations: measured.latencies.len().into(),
+        operations_per_second: measured.per_second(),
+        operations_per_cpu_second: match cpu > 0.0 {
+            true => measured.per_second() * measured.seconds / cpu,
+            false => 0.0,
+        },
+        p50_ms: measured.ms(0.5),
+        p99_ms: measured.ms(0.99),
+        errors: measured.errors,
+    })
+}
+
+/// Waits until the verifiers have cosigned everything in the journal. Otherwise they would continue during the next run
+/// and slow it, also if it measures etcd.
+async fn until_witnessed(own: &Common) -> Result<(), Failure> {
+    let _waiting = waiting_for("the verifiers to cosign the journal");
+    let client = own.client("operator")?;
+    let size = client.signed_status().await?.record().tree_size;
+    let begun = Monotonic::now();
+    loop {
+        client.restart_deadline();
+        for member in client.nodes.members() {
+            let status = client.nodes.cluster(&member.name, client.left()).await?;
+            if status.witnessed_size >= size {
+                return Ok(());
+            }
+        }
+        if begun.elapsed() > WITNESS_TIMEOUT {
+            let text = "the verifiers have not cosigned the journal in time";
+            return Err(Failure::new(ExitCode::Unavailable, text));
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// A decision of the verifiers, compared with the work that no rule lets it avoid.
+async fn decision(own: &Common) -> Result<ComparedRow, Failure> {
+    let times = decide::measure(&closed_loop(1), own).await?;
+    Ok(row(
+        "quorum decision p50, freeze to COMMIT",
+        " ms",
+        times.p50_ms,
+        (times.parts_ms, "cryptography, syncs, journal entries"),
+        Target::AtMost(2.0),
+    ))
+}
+
+/// REDs while the journal is idle, and while as many clients as possible append.
+async fn red_under_load(own: &Common) -> Result<ComparedRow, Failure> {
+    let load = Load {
+        rate: Some(REDS_PER_SECOND),
+        ..closed_loop(8)
+    };
+    let idle = raise_reds(&load, own).await?;
+    // The appends must last until the last RED, whose clients connect meanwhile.
+    let appending = Load {
+        seconds: load.seconds + RED_START_S,
+        ..closed_loop(CLIENTS[2])
+    };
+    let appends = append::clients(own, appending.clients).await?;
+    let (saturated, appended) = tokio::join!(
+        raise_reds(&load, own),
+        load::run(&appending, appends, "append")
+    );
+    appended?;
+    let saturated = saturated?;
+    let row = row(
+        "RED signed to latched, journal saturated, longest",
+        " ms",
+        saturated.ms(1.0),
+        (idle.ms(1.0), "idle"),
+        Target::AtMost(2.0),
+    );
+    // A RED that was not latched has no latency, but it misses every target.
+    let is_complete = idle.errors.is_empty() && saturated.errors.is_empty();
+    if !is_complete {
+        let errors = idle.errors.keys().chain(saturated.errors.keys());
+        let errors: Vec<&str> = errors.map(String::as_str).collect();
+        output::note(&format!(
+            "some REDs were not latched: {}",
+            errors.join(", ")
+        ));
+    }
+    Ok(ComparedRow {
+        met: row.met.map(|met| met && is_complete),
+        ..row
+    })
+}
+
+/// Raises REDs from a thread of its own. Otherwise the time in which they wait behind this command's other clients would
+/// count as redlatch's.
+async fn raise_reds(load: &Load, own: &Common) -> Result<Measured, Failure> {
+    let (load, own) = (load.clone(), own.clone());
+    // Dropping this future ends the thread's work, so that Ctrl-C does not wait for it.
+    let (_awaited, dropped) = tokio::sync::oneshot::channel::<()>();
+    world::blocking(move || {
+        let failed = |why| Failure::new(ExitCode::Error, format!("cannot measure REDs: {why}"));
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let runtime = runtime.map_err(|error| failed(error.to_string()))?;
+        let raised =
+            async { load::run(&load, red::clients(&own, load.clients).await?, "red").await };
+        runtime.block_on(async {
+            tokio::select! {
+                biased;
+                _ = dropped => Err(failed("interrupted".to_owned())),
+                measured = raised => measured,
+            }
+        })
+    })
+    .await
+}
+
+/// The longest time without a commit after the leader was killed.
+async fn next_commit(organism: &mut Organism, common: &Common) -> Result<ComparedRow, Failure> {
+    let times = recovery::measure(organism, common, KILLS).await?;
+    let allowed_ms = times.lease_ms + times.election_max_ms;
+    Ok(row(
+        "leader killed to next commit, longest",
+        " ms",
+        times.max_ms,
+        (allowed_ms, "lease and longest election timeout"),
+        Target::AtMost(1.2),
+    ))
+}

@@ -1,0 +1,277 @@
+//! The rows of the comparison, each with its target, and their table for people.
+
+use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
+use redlatch_terminal::output;
+
+use super::{CLIENTS, ETCD, REDLATCH};
+use crate::bench::{load, number};
+
+/// By how much redlatch's appends per second must exceed etcd's, for each of [`CLIENTS`].
+const RATE_TARGETS: [f64; 3] = [0.9, 1.2, 1.5];
+/// How much of this must remain while all processes work.
+const AWAKE_TARGET: f64 = 0.8;
+
+/// The bound of a ratio.
+#[derive(Clone, Copy)]
+pub(super) enum Target {
+    AtLeast(f64),
+    AtMost(f64),
+    /// The ratio is only shown.
+    Open,
+}
+
+impl Target {
+    fn text(self) -> String {
+        match self {
+            Target::AtLeast(bound) => format!("≥ {bound}"),
+            Target::AtMost(bound) => format!("≤ {bound}"),
+            Target::Open => String::new(),
+        }
+    }
+
+    fn is_met(self, ratio: f64) -> Option<bool> {
+        match self {
+            Target::AtLeast(bound) => Some(ratio >= bound),
+            Target::AtMost(bound) => Some(ratio <= bound),
+            Target::Open => None,
+        }
+    }
+}
+
+/// A measured value, and what it is compared with.
+pub(super) fn row(
+    measure: impl Into<String>,
+    unit: &str,
+    measured: f64,
+    (reference, reference_name): (f64, &str),
+    target: Target,
+) -> ComparedRow {
+    // A latency of 0 means that no operation succeeded. It meets no target.
+    let ratio = (measured > 0.0 && reference > 0.0).then(|| measured / reference);
+    ComparedRow {
+        measure: measure.into(),
+        unit: unit.to_owned(),
+        measured: Some(measured),
+        reference: Some(reference),
+        reference_name: reference_name.to_owned(),
+        ratio,
+        target: target.text(),
+        met: ratio.and_then(|it| target.is_met(it)),
+        command: String::new(),
+    }
+}
+
+/// The rows about appends, from the runs of both systems.
+pub(super) fn beside_etcd(runs: &[ComparedRun]) -> Vec<ComparedRow> {
+    let rate = |it: &ComparedRun| it.operations_per_second;
+    let mut rows = Vec::new();
+    for (clients, target) in CLIENTS.into_iter().zip(RATE_TARGETS) {
+        let measure = format!("appends per second, {}", number_of_clients(clients));
+        let target = Target::AtLeast(target);
+        rows.push(compared(runs, clients, measure, "/s", rate, target));
+    }
+    for clients in CLIENTS {
+        let measure = format!("latency p50, {}", number_of_clients(clients));
+        let target = match clients {
+            1 => Target::AtMost(1.2),
+            _ => Target::Open,
+        };
+        rows.push(compared(
+            runs,
+            clients,
+            measure,
+            " ms",
+            |it| it.p50_ms,
+            target,
+        ));
+    }
+    for clients in CLIENTS {
+        let measure = format!("appends per CPU second, {}", number_of_clients(clients));
+        let rate = |it: &ComparedRun| it.operations_per_cpu_second;
+        rows.push(compared(runs, clients, measure, "", rate, Target::Open));
+    }
+    for clients in CLIENTS {
+        let ratio = |all_awake| {
+            let of = |system| mean(runs, system, all_awake, clients, rate);
+            of(REDLATCH) / of(ETCD)
+        };
+        rows.push(row(
+            format!("all processes awake, {}", number_of_clients(clients)),
+            " × etcd",
+            ratio(true),
+            (ratio(false), "only the journal"),
+            Target::AtLeast(AWAKE_TARGET),
+        ));
+    }
+    rows
+}
+
+fn number_of_clients(clients: u16) -> String {
+    match clients {
+        1 => "1 client".to_owned(),
+        _ => format!("{clients} clients"),
+    }
+}
+
+/// Compares both systems while only the journal works.
+fn compared(
+    runs: &[ComparedRun],
+    clients: u16,
+    measure: String,
+    unit: &str,
+    value: fn(&ComparedRun) -> f64,
+    target: Target,
+) -> ComparedRow {
+    let of = |system| mean(runs, system, false, clients, value);
+    row(measure, unit, of(REDLATCH), (of(ETCD), ETCD), target)
+}
+
+/// The mean over all runs of one kind.
+fn mean(
+    runs: &[ComparedRun],
+    system: &str,
+    all_awake: bool,
+    clients: u16,
+    value: fn(&ComparedRun) -> f64,
+) -> f64 {
+    let of_kind = runs
+        .iter()
+        .filter(|it| it.system == system && it.all_awake == all_awake && it.clients == clients);
+    let (count, sum) = of_kind.fold((0.0, 0.0), |(count, sum), it| {
+        (count + 1.0, sum + value(it))
+    });
+    sum / f64::max(count, 1.0)
+}
+
+/// The rows that take longer than all others together.
+pub(super) fn of_other_commands() -> [ComparedRow; 3] {
+    let row = |measure: &str, target: &str, command: &str| ComparedRow {
+        measure: measure.to_owned(),
+        unit: String::new(),
+        measured: None,
+        reference: None,
+        reference_name: String::new(),
+        ratio: None,
+        target: target.to_owned(),
+        met: None,
+        command: command.to_owned(),
+    };
+    let growth = "redlatch bench growth";
+    [
+        row("memory at 1 M terminal actions over 10 k", "≤ 1.2", growth),
+        row("restart at 1 M terminal actions over 10 k", "≤ 3", growth),
+        row(
+            "make demo from nothing, two cores",
+            "≤ 20 minutes",
+            "time make demo",
+        ),
+    ]
+}
+
+/// The comparison for people.
+pub(super) fn text(comparison: &Comparison) -> String {
+    let headings = [
+        "MEASURE",
+        "MEASURED",
+        "COMPARED WITH",
+        "RATIO",
+        "TARGET",
+        "MET",
+    ];
+    let rows: Vec<Vec<String>> = comparison.rows.iter().map(cells).collect();
+    let machine = &comparison.machine;
+    let mut text = output::table(&headings, &rows);
+    text.push('\n');
+    text.push_str(&output::lines(&[
+        ("beside", comparison.beside.clone()),
+        (
+            "build",
+            format!("{}, {}", comparison.build, comparison.profile),
+        ),
+        (
+            "machine",
+            format!("{}, {}", machine.processor, machine.memory),
+        ),
+        ("system", machine.system.clone()),
+        ("disk", machine.disk.clone()),
+        ("load before", machine.load_before.to_string()),
+    ]));
+    for run in comparison.runs.iter().filter(|it| !it.errors.is_empty()) {
+        let place = format!("{}, {}", run.system, number_of_clients(run.clients));
+        let errors = load::error_text(&run.errors);
+        text.push_str(&output::lines(&[("errors", format!("{place}: {errors}"))]));
+    }
+    text
+}
+
+fn cells(row: &ComparedRow) -> Vec<String> {
+    let value = |value: Option<f64>| value.map(|it| number(it) + &row.unit);
+    let reference = value(row.reference).map(|it| format!("{it} ({})", row.reference_name));
+    let met = row.met.map(|met| if met { "yes" } else { "no" });
+    vec![
+        row.measure.clone(),
+        value(row.measured).unwrap_or_else(|| format!("see {}", row.command)),
+        reference.unwrap_or_default(),
+        row.ratio.map(|it| format!("{it:.2}")).unwrap_or_default(),
+        row.target.clone(),
+        met.unwrap_or_default().to_owned(),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    fn run(system: &str, all_awake: bool, clients: u16, per_second: f64) -> ComparedRun {
+        ComparedRun {
+            system: system.to_owned(),
+            all_awake,
+            clients,
+            seconds: 1,
+            operations: 1.into(),
+            operations_per_second: per_second,
+            operations_per_cpu_second: per_second,
+            p50_ms: 1_000.0 / per_second,
+            p99_ms: 0.0,
+            errors: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn compares_the_means_of_all_rounds_with_the_targets() {
+        let mut runs = vec![
+            run(REDLATCH, false, 1, 700.0),
+            run(ETCD, false, 1, 1_000.0),
+            run(REDLATCH, false, 1, 900.0),
+            run(ETCD, false, 1, 600.0),
+        ];
+        let rows = beside_etcd(&runs);
+        assert_eq!(rows.len(), 12);
+        assert_eq!(rows[0].ratio, Some(1.0));
+        assert_eq!(
+            (rows[0].target.as_str(), rows[0].met),
+            ("≥ 0.9", Some(true))
+        );
+        // Without a run, there is no ratio, and no target counts as met.
+        assert_eq!((rows[1].ratio, rows[1].met), (None, None));
+        runs.push(run(REDLATCH, true, 1, 500.0));
+        runs.push(run(ETCD, true, 1, 1_000.0));
+        assert_eq!(beside_etcd(&runs)[9].ratio, Some(0.5));
+        assert_eq!(beside_etcd(&runs)[9].met, Some(false));
+    }
+
+    #[test]
+    fn says_which_command_measures_the_other_rows() {
+        for row in of_other_commands() {
+            assert!(cells(&row)[1].starts_with("see "), "{row:?}");
+        }
+    }
+
+    #[test]
+    fn numbers_have_about_three_digits() {
+        let numbers = [1234.6, 12.34, 1.234, 0.0].map(number);
+        assert_eq!(numbers, ["1235", "12.3", "1.23", "0.00"]);
+    }
+}

@@ -1,0 +1,443 @@
+//! Measures the cryptography of a decision: a whole ballot on one thread, without disk and network.
+//!
+//! ```text
+//!   a frozen intent of the journal ─┐
+//!   the rules in force, with new    ├─▶ four verifiers, one coordinator, all in memory ─▶ signature of the quorum
+//!   keys for verifiers and sentinel ┘
+//! ```
+//!
+//! The state machines are those of the verifiers and the nodes. The new keys exist only in this process, so no
+//! signature made here counts anywhere.
+
+use std::collections::VecDeque;
+use std::fmt::Display;
+use std::time::Duration;
+
+use rand_chacha::ChaCha20Rng;
+use redlatch_ballot::coordinator::Deadlines;
+use redlatch_ballot::messages::{CeremonyId, PublicKeyPackageV1};
+use redlatch_ballot::records::BootRecordV1;
+use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, Stored};
+use redlatch_ballot::{
+    Answer, Ceremony, CeremonyEffect, Coordinator, FreezeProof, FrozenIntent, InactiveShare, Next,
+    OwnSeat, QuorumKey, Row, Step, Terms, Verifier, VerifierEffect,
+};
+use redlatch_client::Failure;
+use redlatch_client::client::random;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::event::Event;
+use redlatch_types::in_force::InForceV1;
+use redlatch_types::limits::MINUTE_MS;
+use redlatch_types::records::{KeyConfirmationV1, SentinelVerdictV1, Verdict, VoteVerdict};
+use redlatch_types::{Canonical, Digest, Envelope, KeyEpoch, SigningKey, VerifierId};
+
+/// The clock of these ballots stands still, so no deadline passes.
+const DEADLINES: Deadlines = Deadlines {
+    seal_by: 1_000,
+    decide_by: 10_000,
+    share_ms: 500,
+    last_answer_wait_ms: 100,
+};
+
+/// A verifier between two ballots.
+struct Seat {
+    own: OwnSeat,
+    boot: BootRecordV1,
+    share: InactiveShare,
+}
+
+/// An intent, and four verifiers that can decide it again and again.
+pub(super) struct TrialBallot {
+    terms: Terms,
+    key: QuorumKey,
+    seats: Vec<Seat>,
+    public: PublicKeyPackageV1,
+    frozen: FrozenIntent,
+    green: Envelope,
+    rng: ChaCha20Rng,
+}
+
+impl TrialBallot {
+    /// Creates new keys for the verifiers and the sentinel of `known`, and the key of their quorum. `leaf` froze an
+    /// intent under these rules.
+    ///
+    /// # Errors
+    /// [`Failure`] if the leaf is no freeze, or if the rules do not have four verifiers.
+    pub(super) fn new(mut known: InForceV1, leaf: &[u8]) -> Result<TrialBallot, Failure> {
+        let new_key = || SigningKey::from_seed(random().0);
+        let sentinel = new_key();
+        known.roster.sentinel.key = sentinel.public_key();
+        let mut keys = Vec::new();
+        for verifier in &mut known.roster.verifiers {
+            let key = new_key();
+            verifier.vote_key = key.public_key();
+            keys.push(key);
+        }
+        (known.quorum_key, known.last_key_epoch) = (None, KeyEpoch(0));
+        let terms = Terms::in_force(&known).map_err(broken)?;
+        let seats = keys.into_iter().map(|key| OwnSeat::find(&terms, key));
+        let seats: Option<Vec<OwnSeat>> = seats.collect();
+        let seats = seats.ok_or_else(|| broken("a verifier has no seat"))?;
+        let mut rng = world::rng();
+        let (seats, key) = create_quorum_key(&terms, seats, &mut rng)?;
+        let public = seats.first().map(|seat| seat.share.public().clone());
+        let frozen = frozen_intent(leaf)?;
+        Ok(TrialBallot {
+            green: green(&terms, &sentinel, &frozen),
+            terms: terms.with_key(key.clone()),
+            public: public.ok_or_else(|| broken("there are no verifiers"))?,
+            key,
+            seats,
+            frozen,
+            rng,
+        })
+    }
+
+    /// Decides the intent once. Returns the time from the first request to the signature of the quorum.
+    ///
+    /// # Errors
+    /// [`Failure`] if the ballot does not decide.
+    pub(super) fn decide(&mut self) -> Result<Duration, Failure> {
+        // Restarted verifiers have forgotten the previous ballot, so each of them votes again.
+        let mut verifiers = self.start_verifiers()?;
+        let begun = Monotonic::now();
+        let (terms, frozen) = (self.terms.clone(), self.frozen.clone());
+        let (mut coordinator, steps) =
+            Coordinator::begin(terms, frozen, &self.public, 1, DEADLINES).map_err(broken)?;
+        let mut steps = VecDeque::from(steps);
+        while let Some(step) = steps.pop_front() {
+            if matches!(step, Step::Authorize(_)) {
+                return Ok(begun.elapsed());
+            }
+            steps.extend(self.carry_out(step, &mut verifiers, &mut coordinator)?);
+        }
+        Err(broken("the ballot ended without a decision"))
+    }
+
+    fn start_verifiers(&self) -> Result<Vec<(VerifierId, Verifier)>, Failure> {
+        let start = |seat: &Seat| -> Result<(VerifierId, Verifier), Failure> {
+            let share = seat.share.activate(&self.key).map_err(broken)?;
+            let stored = Stored {
+                boot: Some(seat.boot.clone()),
+                share_epoch: seat.share.epoch(),
+                ..Stored::default()
+            };
+            let (terms, own) = (self.terms.clone(), seat.own.clone());
+            let (verifier, _) =
+                Verifier::start(terms, own, Some(share), &stored).map_err(broken)?;
+            Ok((seat.own.verifier_id.clone(), verifier))
+        };
+        self.seats.iter().map(start).collect()
+    }
+
+    /// Carries out one step of the coordinator. Returns the next ones.
+    fn carry_out(
+        &mut self,
+        step: Step,
+        verifiers: &mut [(VerifierId, Verifier)],
+        coordinator: &mut Coordinator,
+    ) -> Result<Vec<Step>, Failure> {
+        match step {
+            Step::Ask { to, term } => {
+                let answer = match self.vote(find(verifiers, &to)?, term)? {
+                    Some(Answer::Sealed(answer)) => *answer,
+                    _ => return Err(broken("a verifier did not seal its vote")),
+                };
+                coordinator.handle_sealed(&to, answer, 0).map_err(broken)
+            }
+            Step::Sentinel => coordinator.handle_verdict(&self.green, 0).map_err(broken),
+            Step::Open { to, sheet } => {
+                let effects = find(verifiers, &to)?.open(&sheet, None).map_err(broken)?;
+                let Some(Answer::Opened(vote)) = answer(effects) else {
+                    return Err(broken("a verifier did not open its vote"));
+                };
+                let opened = coordinator.handle_opened(&to, sheet.digest(), &vote, 0);
+                opened.map_err(broken)
+            }
+            Step::Sign { to, package } => {
+                let effects = find(verifiers, &to)?.sign(&package, None).map_err(broken)?;
+                let Some(Answer::Share(share)) = answer(effects) else {
+                    return Err(broken("a verifier did not sign"));
+                };
+                coordinator.handle_share(&to, &share, 0).map_err(broken)
+            }
+            Step::Authorize(_) | Step::Blame(_) | Step::Abstain(_) => {
+                Err(broken("the ballot ended without a decision"))
+            }
+        }
+    }
+
+    /// Lets a verifier approve the intent.
+    fn vote(&mut self, verifier: &mut Verifier, term: u64) -> Result<Option<Answer>, Failure> {
+        let asked = CommitmentRequest {
+            term,
+            fresh: random(),
+        };
+        let (frozen, rng) = (&self.frozen, &mut self.rng);
+        let next = verifier.handle_packet(frozen, asked, None, rng);
+        let effects = match next.map_err(broken)? {
+            Next::Effects(effects) => effects,
+            Next::Evaluate => {
+                let approval = Evaluation {
+                    verdict: VoteVerdict::Approve,
+                    findings_digest: Digest::of(b"no findings"),
+                };
+                let cast = verifier.cast(frozen, approval, asked, None, rng);
+                cast.map_err(broken)?
+            }
+        };
+        Ok(answer(effects))
+    }
+}
+
+fn find<'a>(
+    verifiers: &'a mut [(VerifierId, Verifier)],
+    name: &VerifierId,
+) -> Result<&'a mut Verifier, Failure> {
+    let found = verifiers.iter_mut().find(|(it, _)| it == name);
+    let found = found.map(|(_, verifier)| verifier);
+    found.ok_or_else(|| broken("the coordinator asks an unknown verifier"))
+}
+
+/// The answer among a verifier's effects. The rows to store are dropped, because these verifiers have no disk.
+fn answer(effects: Vec<VerifierEffect>) -> Option<Answer> {
+    effects.into_iter().find_map(|effect| match effect {
+        VerifierEffect::Send(answer) => Some(answer),
+        VerifierEffect::Persist(_) => None,
+    })
+}
+
+/// Reads the intent from the leaf that froze it.
+fn frozen_intent(leaf: &[u8]) -> Result<FrozenIntent, Failure> {
+    let proof = FreezeProof::of_verified_leaf(leaf).map_err(broken)?;
+    match Event::from_canonical(leaf) {
+        Ok(Event::Frozen(_, _, intent, _)) => {
+            FrozenIntent::check(&proof, &intent.to_canonical()).map_err(broken)
+        }
+        _ => Err(broken("the leaf is not a freeze")),
+    }
+}
+
+/// The sentinel's permission for the intent.
+fn green(terms: &Terms, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
+    let (intent, digest) = (frozen.intent(), frozen.digest());
+    let verdict = SentinelVerdictV1 {
+        verdict_id: random(),
+        sentinel_identity_key_binary_policy_digest: terms.roster().sentinel.pin_digest(),
+        metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
+        verdict: Verdict::Green,
+        intent_digest: digest,
+        intent_core_ref: digest,
+        intent_canonicalization_version: intent.intent_canonicalization_version,
+        constitution_epoch: intent.constitution_epoch,
+        autonomy_epoch: intent.autonomy_epoch,
+        risk_scope_digest: intent.risk_scope_digest,
+        candidate_digest_optional: intent.candidate_digest_optional,
+        nonce: random(),
+        issued_at: frozen.state_time(),
+        expires_at: frozen.state_time() + MINUTE_MS,
+        reason_optional: None,
+    };
+    Envelope::seal(terms.scope(), key, &verdict)
+}
+
+/// A participant of the ceremony that creates the quorum's key.
+struct Participant {
+    own: OwnSeat,
+    ceremony: Ceremony,
+    boot: Option<BootRecordV1>,
+    share: Option<InactiveShare>,
+}
+
+impl Participant {
+    /// Keeps the rows that a verifier needs for its next start.
+    fn keep(&mut self, terms: &Terms, rows: Vec<Row>) -> Result<(), Failure> {
+        for row in rows {
+            match row {
+                Row::Boot(boot) => self.boot = Some(boot),
+                Row::Share(row) => {
+                    let (organism, seat) = (terms.scope().organism_id, self.own.identifier);
+                    let share = InactiveShare::from_bytes(&row.bytes, organism, seat);
+                    self.share = Some(share.map_err(broken)?);
+                }
+                Row::Ballot(_) | Row::Ceremony(_) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Lets the four verifiers create a key together.
+fn create_quorum_key(
+    terms: &Terms,
+    seats: Vec<OwnSeat>,
+    rng: &mut ChaCha20Rng,
+) -> Result<(Vec<Seat>, QuorumKey), Failure> {
+    let id = CeremonyId {
+        nonce: random(),
+        roster_epoch: terms.roster().roster_epoch,
+        quorum_key_epoch: terms.next_key_epoch(),
+    };
+    let (mut participants, mut round1) = (Vec::new(), Vec::new());
+    for own in seats {
+        let (verifier, _) = Verifier::start(terms.clone(), own.clone(), None, &Stored::default())
+            .map_err(broken)?;
+        let boot = verifier.boot_record(KeyEpoch(0));
+        let (terms, seat) = (terms.clone(), own.clone());
+        let (ceremony, effects) =
+            Ceremony::begin(terms, seat, id, None, boot, 1_000, rng).map_err(broken)?;
+        round1.extend(effects.into_iter().filter_map(|effect| match effect {
+            CeremonyEffect::Broadcast(message) => Some(message),
+            _ => None,
+        }));
+        participants.push(Participant {
+            own,
+            ceremony,
+            boot: None,
+            share: None,
+        });
+    }
+    let confirmation = exchange(terms, &mut participants, &round1)?;
+    let confirmed = confirmation.open::<KeyConfirmationV1>().map_err(broken)?;
+    let seats = participants.into_iter().map(|it| {
+        let (boot, share) = it.boot.zip(it.share)?;
+        let own = it.own;
+        Some(Seat { own, boot, share })
+    });
+    let seats: Option<Vec<Seat>> = seats.collect();
+    let seats = seats.ok_or_else(|| broken("a verifier has no share of the key"))?;
+    Ok((seats, QuorumKey::of(confirmed.record())))
+}
+
+/// Delivers the messages of both rounds. Returns the last confirmation of the new key.
+fn exchange(
+    terms: &Terms,
+    participants: &mut [Participant],
+    round1: &[Envelope],
+) -> Result<Envelope, Failure> {
+    let mut round2 = Vec::new();
+    for participant in participants.iter_mut() {
+        for message in round1 {
+            let effects = participant.ceremony.handle_round1(message);
+            for effect in effects.map_err(broken)? {
+                if let CeremonyEffect::Tell { to, message } = effect {
+                    round2.push((to, message));
+                }
+            }
+        }
+    }
+    let mut confirmation = None;
+    for (to, message) in round2 {
+        let mut all = participants.iter_mut();
+        let participant = all.find(|it| it.own.identifier == to);
+        let participant = participant.ok_or_else(|| broken("a message has no recipient"))?;
+        let effects = participant.ceremony.handle_round2(&message);
+        for effect in effects.map_err(broken)? {
+            match effect {
+                CeremonyEffect::Persist(rows) => participant.keep(terms, rows)?,
+                CeremonyEffect::Confirm(confirmed) => confirmation = Some(confirmed),
+                CeremonyEffect::Broadcast(_) | CeremonyEffect::Tell { .. } => {}
+            }
+        }
+    }
+    confirmation.ok_or_else(|| broken("the verifiers created no key"))
+}
+
+/// The failure of a ballot that must not fail.
+fn broken(what: impl Display) -> Failure {
+    let text = format!("cannot measure the cryptography of a decision: {what}");
+    Failure::new(ExitCode::Error, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use redlatch_journal::{EntryId, State};
+    use redlatch_link::keys::load_key;
+    use redlatch_types::command::RawCommand;
+    use redlatch_types::records::{
+        ActionPayload, ActorKind, CausalEnvelopeV1, GenesisV1, GitRef, Ingress, LandPayload,
+        ProposalV1, RollbackPlan, Text,
+    };
+    use redlatch_types::{Bytes, EventId, SubjectId};
+
+    use super::*;
+    use redlatch_admin::found::init;
+
+    fn proposal(genesis: &GenesisV1, now: u64) -> ProposalV1 {
+        let resource = GitRef {
+            repository: "demo".parse().expect("a name"),
+            reference: Text::lossy("refs/heads/main"),
+        };
+        ProposalV1 {
+            audience: resource.repository.clone(),
+            payload: ActionPayload::Land(LandPayload {
+                resource,
+                old: Bytes::default(),
+                new: Bytes(vec![1; 20]),
+            }),
+            applicable_grant_id: genesis.grants.first().map(|grant| grant.id()),
+            executor_subject_id_optional: Some("gate".parse().expect("a name")),
+            delegation_grant_digest_optional: None,
+            promotion_target_subject_id_optional: None,
+            expected_store_version: 0,
+            expected_boundary_version: 1,
+            expected_contract_version: 1,
+            evidence: Vec::new(),
+            rollback: RollbackPlan::MoveRefBack,
+            expires_at: now + MINUTE_MS,
+            effect_deadline_ms: MINUTE_MS,
+            mission_id_optional: None,
+            ingress: Ingress::Cli,
+        }
+    }
+
+    /// Creates an organism, and freezes a landing in a journal in memory. Returns the leaf.
+    fn freeze(folder: &Path) -> (GenesisV1, Vec<u8>) {
+        let genesis = init::make(folder, &init::Shape::default()).expect("made");
+        let mut state = State::new();
+        let root = load_key(&folder.join("authority/root.key")).expect("a key");
+        let bootstrap = RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &root, &genesis));
+        state.apply(EntryId::default(), &[bootstrap.to_canonical()]);
+        let now = state.authority.clock.state_time;
+        let payload = proposal(&genesis, now).to_canonical();
+        let agent: SubjectId = "agent".parse().expect("a name");
+        let (event, expires_at) = (EventId(random()), now + MINUTE_MS);
+        let record =
+            CausalEnvelopeV1::new(event, agent, ActorKind::Agent, &payload, now, expires_at);
+        let key = load_key(&folder.join("clients/agent/signing.key")).expect("a key");
+        let envelope = Envelope::seal(genesis.scope(), &key, &record);
+        let freeze = RawCommand::FreezeIntent(envelope, Bytes(payload));
+        let entry = EntryId {
+            index: 1,
+            ..EntryId::default()
+        };
+        let applied = state.apply(entry, &[freeze.to_canonical()]);
+        let outcome = applied.outcomes.first().expect("an outcome");
+        assert!(outcome.reply.is_ok(), "{:?}", outcome.reply);
+        let leaf = applied.leaves.into_iter().next().expect("a leaf");
+        (genesis, leaf)
+    }
+
+    #[test]
+    fn decides_the_same_intent_repeatedly() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (genesis, leaf) = freeze(&folder.path().join("organism"));
+        let known = InForceV1::of_genesis(&genesis);
+        let mut ballot = TrialBallot::new(known, &leaf).expect("a ballot");
+        for _ in 0..2 {
+            ballot.decide().expect("a decision");
+        }
+    }
+
+    #[test]
+    fn refuses_a_leaf_that_is_no_freeze() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let genesis =
+            init::make(&folder.path().join("organism"), &init::Shape::default()).expect("made");
+        let known = InForceV1::of_genesis(&genesis);
+        assert!(TrialBallot::new(known, b"no leaf").is_err());
+    }
+}

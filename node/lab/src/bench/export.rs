@@ -1,0 +1,85 @@
+//! Measures `redlatch journal verify` on an export of an organism's journal.
+//!
+//! ```text
+//!   nodes ══▶ journal export ─▶ folder ─▶ journal verify, a process of its own ─▶ leaves per second, most memory
+//! ```
+
+use std::pin::pin;
+use std::process::Stdio;
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_client::answer::VerifiedJournal;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+
+use super::decide::candidate::{failure, redlatch, run};
+use super::organism::{Organism, resident_bytes};
+
+/// Time between two readings of the memory.
+const READ_INTERVAL: Duration = Duration::from_millis(50);
+const VERIFY: &str = "redlatch journal verify";
+
+/// How `journal verify` did on an export.
+pub(super) struct Verification {
+    pub(super) leaves: u64,
+    pub(super) leaves_per_second: u64,
+    /// The most memory that it had in RAM.
+    pub(super) memory_bytes: u64,
+}
+
+/// Exports the journal beside the organism's folder, and verifies the export. A repeated export adds the new leaves.
+///
+/// # Errors
+/// [`Failure`] of the two commands.
+pub(super) async fn verify(organism: &Organism) -> Result<Verification, Failure> {
+    let folder = organism.folder().with_file_name("export");
+    let folder = folder.display().to_string();
+    let export = redlatch(organism.folder(), &["journal", "export", &folder])?;
+    run("redlatch journal export", export).await?;
+    let arguments = ["-o", "json", "journal", "verify", &folder];
+    let mut command = redlatch(organism.folder(), &arguments)?;
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let lost = |error: &dyn std::fmt::Display| {
+        Failure::new(ExitCode::Error, format!("cannot run {VERIFY}: {error}"))
+    };
+    let begun = Monotonic::now();
+    let process = command.spawn().map_err(|error| lost(&error))?;
+    let pid = process.id().unwrap_or(0);
+    let mut ended = pin!(process.wait_with_output());
+    let mut memory_bytes = 0;
+    let output = loop {
+        match world::timeout(READ_INTERVAL, ended.as_mut()).await {
+            Ok(output) => break output.map_err(|error| lost(&error))?,
+            Err(_) => memory_bytes = resident_bytes(pid).max(memory_bytes),
+        }
+    };
+    let elapsed = begun.elapsed();
+    if !output.status.success() {
+        return Err(failure(VERIFY, &output));
+    }
+    let answer: VerifiedJournal =
+        serde_json::from_slice(&output.stdout).map_err(|error| lost(&error))?;
+    let leaves = answer.leaves.0;
+    Ok(Verification {
+        leaves,
+        leaves_per_second: per_second(leaves, elapsed),
+        memory_bytes,
+    })
+}
+
+fn per_second(leaves: u64, elapsed: Duration) -> u64 {
+    let millis = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
+    leaves.saturating_mul(1_000) / millis.max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_leaves_per_second() {
+        assert_eq!(per_second(3_000, Duration::from_millis(1_500)), 2_000);
+        assert_eq!(per_second(3, Duration::ZERO), 3_000);
+    }
+}

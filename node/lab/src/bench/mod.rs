@@ -1,0 +1,171 @@
+//! `redlatch bench`: measures one thing at a time, with one load generator for all.
+//!
+//! ```text
+//!   append, read, verify, decide, land, red ─▶ load ─▶ latencies, errors by kind ─▶ one answer
+//!   --beside etcd ─▶ a temporary organism and three members of etcd, the same load on both ─▶ a table
+//!   recovery, growth ─▶ a temporary organism that loses its leader, or whose journal grows
+//! ```
+//!
+//! The load generator shares the processors with what it measures. So its clients connect before the measurement, and
+//! only to the nodes that they need.
+
+mod append;
+mod beside;
+mod decide;
+mod etcd;
+mod export;
+mod growth;
+mod land;
+mod load;
+mod organism;
+mod read;
+mod recovery;
+mod red;
+mod svg;
+mod verify;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use futures::future::join_all;
+use redlatch_client::{Client, Failure};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::nodes::{CallError, Nodes};
+use redlatch_terminal::{Common, Done};
+
+use organism::until_stopped;
+
+/// Most connections of one run to one node. Even with connections to all three nodes after an election, the process has
+/// fewer open files than the usual limit of 1,024.
+const CONNECTIONS_MAX: u16 = 256;
+/// How many connections are opened at once. A node gives up older handshakes if one address begins more than 64.
+const HANDSHAKES_MAX: usize = 32;
+/// How long a node may take to answer before the measurement.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Options of `redlatch bench`.
+#[derive(Args)]
+pub struct BenchArguments {
+    /// Compare redlatch with another system and with its own targets, in less than ten minutes. Both run in a temporary
+    /// folder of the current folder, so the current folder decides which disk is measured.
+    #[arg(long, value_name = "SYSTEM", value_enum)]
+    beside: Option<beside::System>,
+    #[command(subcommand)]
+    command: Option<BenchCommand>,
+}
+
+#[derive(Subcommand)]
+enum BenchCommand {
+    /// Measure appends: each freezes an intent or withdraws one.
+    Append(append::Append),
+    /// Measure reads: each fetches a fresh signed status and checks its signature.
+    Read(read::Read),
+    /// Measure offline checks of a receipt.
+    Verify(verify::Verify),
+    /// Measure decisions of the verifiers, from the freeze of an intent to its COMMIT.
+    Decide(decide::Decide),
+    /// Measure landings of commits on a protected branch.
+    Land(land::Land),
+    /// Measure how long a RED takes from its signature to its latch.
+    Red(red::Red),
+    /// Measure how long the journal stands still after its leader was killed.
+    Recovery(recovery::Recovery),
+    /// Measure speed, memory and disk while the journal grows.
+    Growth(growth::Growth),
+}
+
+/// Runs `redlatch bench`.
+pub async fn run(arguments: &BenchArguments, common: &Common) -> Done {
+    let usage = |text: &str| {
+        Failure::new(ExitCode::Usage, text)
+            .hint("for example: redlatch bench append, or redlatch bench --beside etcd")
+    };
+    match (&arguments.command, arguments.beside) {
+        (Some(command), None) => until_stopped(measure(command, common)).await,
+        (None, Some(beside::System::Etcd)) => until_stopped(beside::run(common)).await,
+        (None, None) => Err(usage("nothing to measure: name a subcommand or --beside")),
+        (Some(_), Some(_)) => Err(usage("--beside cannot be used with a subcommand")),
+    }
+}
+
+async fn measure(command: &BenchCommand, common: &Common) -> Done {
+    match command {
+        BenchCommand::Append(arguments) => append::run(arguments, common).await,
+        BenchCommand::Read(arguments) => read::run(arguments, common).await,
+        BenchCommand::Verify(arguments) => verify::run(arguments, common).await,
+        BenchCommand::Decide(arguments) => decide::run(arguments, common).await,
+        BenchCommand::Land(arguments) => land::run(arguments, common).await,
+        BenchCommand::Red(arguments) => red::run(arguments, common).await,
+        BenchCommand::Recovery(arguments) => recovery::run(arguments, common).await,
+        BenchCommand::Growth(arguments) => growth::run(arguments, common).await,
+    }
+}
+
+/// Connections for `count` clients, opened before the measurement. Up to [`CONNECTIONS_MAX`] clients have their own;
+/// more clients share them. Connection by connection, the nodes in `first` take turns as the node that is asked first.
+///
+/// # Errors
+/// [`Failure`] if an address cannot be dialled.
+async fn connections(client: &Client, first: &[String], count: u16) -> Result<Vec<Nodes>, Failure> {
+    let own = (0..count.min(CONNECTIONS_MAX)).map(|_| client.another_connection());
+    let own: Vec<Nodes> = own.collect::<Result<_, _>>()?;
+    let pairs: Vec<(&Nodes, &String)> = own.iter().zip(first.iter().cycle()).collect();
+    for group in pairs.chunks(HANDSHAKES_MAX) {
+        let opened = group.iter().map(|(nodes, name)| {
+            nodes.prefer_node(name);
+            nodes.cluster(name, NODE_TIMEOUT)
+        });
+        // Ignore errors: if the node is gone, the first operation finds another one.
+        join_all(opened).await;
+    }
+    let shared = own.iter().cycle().take(count.into());
+    Ok(shared.cloned().collect())
+}
+
+/// The name of the leader, if a node names one.
+async fn leader(client: &Client) -> Option<String> {
+    for member in client.nodes.members() {
+        let shown = client.nodes.cluster(&member.name, NODE_TIMEOUT).await;
+        if let Ok(shown) = shown
+            && !shown.leader.is_empty()
+        {
+            return Some(shown.leader);
+        }
+    }
+    None
+}
+
+fn ms(time: Duration) -> f64 {
+    time.as_secs_f64() * 1_000.0
+}
+
+/// The median of these times. The later one of two in the middle.
+fn median(mut times: Vec<Duration>) -> Duration {
+    times.sort();
+    times.get(times.len() / 2).copied().unwrap_or_default()
+}
+
+/// A number with about three digits. tests/tidy/measured.rs writes the documents' numbers the same way.
+fn number(value: f64) -> String {
+    match value {
+        100.0.. => format!("{value:.0}"),
+        10.0.. => format!("{value:.1}"),
+        _ => format!("{value:.2}"),
+    }
+}
+
+/// The kind of an error, as the answer counts it.
+fn kind(error: &CallError) -> String {
+    let kind = match error {
+        CallError::Unavailable(_) => "unavailable",
+        CallError::Limit(_) => "limit",
+        CallError::Indeterminate(_) => "indeterminate",
+        CallError::Denied(_) => "denied",
+        CallError::NotTrusted(_) => "not_trusted",
+        CallError::Invalid(_) => "invalid",
+        CallError::NotYet(_) => "not_yet",
+        CallError::Absent(_) => "absent",
+        CallError::Misbehaved { .. } => "misbehaved",
+    };
+    kind.to_owned()
+}

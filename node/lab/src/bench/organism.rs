@@ -1,0 +1,276 @@
+//! A development organism for one benchmark: nine processes in a temporary folder of the current folder.
+//!
+//! ```text
+//!   start ─▶ init ─▶ nine processes ─▶ the verifiers' key ─▶ pause, resume, kill, restart ─▶ drop: stopped and deleted
+//! ```
+//!
+//! The current folder decides which disk is measured. Its agents land below `refs/bench/` by policy, so a benchmark can
+//! freeze intents without starting ballots.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_admin::dev::{self, Process};
+use redlatch_admin::found::init::{self, Shape};
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::waiting::waiting_for;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::{Common, Done, output};
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+/// Timeout for a process to become ready, and for the verifiers to create their key.
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
+/// Pause between two checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a start is tried if another program takes one of the chosen ports.
+pub(super) const STARTS_MAX: usize = 3;
+/// Clock ticks per second in `/proc/PID/stat`. Linux reports this unit on every architecture that redlatch supports.
+const TICKS_PER_SECOND: f64 = 100.0;
+
+/// A development organism that this command has made and started. Dropping it stops and deletes everything.
+pub(super) struct Organism {
+    processes: Vec<Process>,
+    folder: PathBuf,
+    /// Contains the organism's folder, and is deleted after the processes have stopped.
+    _temporary: TempDir,
+}
+
+impl Organism {
+    /// Creates and starts an organism in a private temporary folder of the current folder.
+    ///
+    /// # Errors
+    /// [`Failure`] if the folder cannot be written, or if a process does not become ready.
+    pub(super) async fn start() -> Result<Organism, Failure> {
+        let mut starts = 1;
+        loop {
+            match Organism::try_start().await {
+                Err(failure) if lost_port(&failure) && starts < STARTS_MAX => starts += 1,
+                started => return started,
+            }
+        }
+    }
+
+    async fn try_start() -> Result<Organism, Failure> {
+        let unusable = |error: std::io::Error| {
+            let text = format!("cannot create a temporary folder in the current folder: {error}");
+            Failure::new(ExitCode::Usage, text)
+        };
+        let current = Path::new(".").canonicalize().map_err(unusable)?;
+        let temporary = tempfile::Builder::new()
+            .prefix("redlatch-bench-")
+            .tempdir_in(current)
+            .map_err(unusable)?;
+        let folder = temporary.path().join("organism");
+        output::note(&format!("starting an organism in {}", folder.display()));
+        init::make(&folder, &Shape::for_benchmarks()?)?;
+        let mut organism = Organism {
+            processes: dev::start(&folder)?,
+            folder,
+            _temporary: temporary,
+        };
+        organism.until_ready().await?;
+        organism.until_quorum_key().await?;
+        Ok(organism)
+    }
+
+    /// Waits until every process is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] if a process ends or takes too long.
+    pub(super) async fn until_ready(&mut self) -> Result<(), Failure> {
+        for process in &mut self.processes {
+            let ready = process.until_ready(READY_TIMEOUT).await;
+            // The hint names a log, which is deleted with the folder.
+            ready.map_err(|it| Failure { hint: None, ..it })?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the verifiers have created their common key. Before that, they cannot decide.
+    async fn until_quorum_key(&self) -> Result<(), Failure> {
+        let _waiting = waiting_for("the key that the four verifiers create together");
+        let common = Common {
+            deadline: READY_TIMEOUT.as_secs(),
+            ..Common::of_folder(&self.folder)
+        };
+        let client = common.client("operator")?;
+        let begun = Monotonic::now();
+        while client.in_force().await?.epoch.quorum_key_epoch.0 == 0 {
+            if begun.elapsed() > READY_TIMEOUT {
+                let text = "the verifiers have not created their common key in time";
+                return Err(Failure::new(ExitCode::Unavailable, text));
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// The same options, for this organism.
+    pub(super) fn common(&self, common: &Common) -> Common {
+        Common {
+            config: None,
+            dir: Some(self.folder.clone()),
+            subject: None,
+            ..common.clone()
+        }
+    }
+
+    /// Names of all processes: `n1`, `n2`, `n3`, `v1` to `v4`, `actuator`, `sentinel`.
+    pub(super) fn names(&self) -> Vec<String> {
+        self.processes.iter().map(|it| it.name.clone()).collect()
+    }
+
+    /// The organism's folder, for `--dir`.
+    pub(super) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// Stops the execution of processes until [`Organism::resume`].
+    pub(super) fn pause(&self, names: &[&str]) {
+        self.signal(names, Signal::STOP);
+    }
+
+    /// Lets paused processes continue.
+    pub(super) fn resume(&self, names: &[&str]) {
+        self.signal(names, Signal::CONT);
+    }
+
+    fn signal(&self, names: &[&str], signal: Signal) {
+        for process in self.named(names) {
+            process.child.signal(signal);
+        }
+    }
+
+    fn named(&self, names: &[&str]) -> impl Iterator<Item = &Process> {
+        let processes = self.processes.iter();
+        processes.filter(move |it| names.contains(&it.name.as_str()))
+    }
+
+    /// Kills a process without warning, and waits until it has ended.
+    ///
+    /// # Errors
+    /// [`Failure`] if no process has this name.
+    pub(super) async fn kill(&mut self, name: &str) -> Result<(), Failure> {
+        self.process(name)?.child.kill().await;
+        Ok(())
+    }
+
+    /// Starts a killed process again with its data. Returns the time until it is ready.
+    ///
+    /// # Errors
+    /// [`Failure`] if no process has this name, or if it does not become ready.
+    pub(super) async fn restart(&mut self, name: &str) -> Result<Duration, Failure> {
+        let folder = self.folder.clone();
+        let process = self.process(name)?;
+        let begun = Monotonic::now();
+        process.restart(&folder)?;
+        process.until_ready(READY_TIMEOUT).await?;
+        Ok(begun.elapsed())
+    }
+
+    fn process(&mut self, name: &str) -> Result<&mut Process, Failure> {
+        let mut processes = self.processes.iter_mut();
+        let found = processes.find(|it| it.name == name);
+        found.ok_or_else(|| Failure::new(ExitCode::Error, format!("no process is named {name}")))
+    }
+
+    /// Processor time that the processes have used since their start, in user and system mode. Includes programs that
+    /// they have run, such as git.
+    pub(super) fn cpu_seconds(&self, names: &[&str]) -> f64 {
+        let processes = self.named(names);
+        processes.map(|it| cpu_seconds(it.child.pid())).sum()
+    }
+
+    /// Memory that a process has in RAM. 0 if it does not run.
+    pub(super) fn resident_bytes(&self, name: &str) -> u64 {
+        let mut processes = self.processes.iter();
+        let process = processes.find(|it| it.name == name);
+        process.map_or(0, |it| resident_bytes(it.child.pid()))
+    }
+
+    /// Disk space that the data folder of a process takes.
+    pub(super) fn disk_bytes(&self, name: &str) -> u64 {
+        let mut processes = self.processes.iter();
+        let process = processes.find(|it| it.name == name);
+        process.map_or(0, |it| disk_bytes(&it.file.with_file_name("data")))
+    }
+}
+
+impl Drop for Organism {
+    fn drop(&mut self) {
+        output::note("stopping the benchmark's organism and deleting its folder");
+        dev::stop_now(self.processes.iter_mut().map(|it| &mut it.child).collect());
+    }
+}
+
+/// Runs a benchmark until the user stops the command. Then the benchmark is dropped, and all of its processes stop.
+///
+/// # Errors
+/// [`Failure`] of the benchmark, or if the user has stopped it.
+pub(super) async fn until_stopped(benchmark: impl Future<Output = Done>) -> Done {
+    tokio::select! {
+        biased;
+        () = dev::stopped() => Err(Failure::new(ExitCode::Error, "interrupted")),
+        done = benchmark => done,
+    }
+}
+
+/// Whether a process could not start because another program has taken its port.
+pub(super) fn lost_port(failure: &Failure) -> bool {
+    // As redlatch and etcd say it.
+    failure.text.contains("already in use")
+}
+
+/// Processor time of a process and of the programs that it has run.
+pub(super) fn cpu_seconds(pid: u32) -> f64 {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    cpu_ticks(&stat) / TICKS_PER_SECOND
+}
+
+/// Adds up the fields utime, stime, cutime and cstime of `/proc/PID/stat` (proc_pid_stat(5)).
+fn cpu_ticks(stat: &str) -> f64 {
+    // The program's name may contain spaces and parentheses. The fields after it begin with the third one.
+    let (_, fields) = stat.rsplit_once(')').unwrap_or_default();
+    let times = fields.split_whitespace().skip(11).take(4);
+    times.filter_map(|it| it.parse::<f64>().ok()).sum()
+}
+
+/// Memory that a process has in RAM. 0 if it does not run.
+pub(super) fn resident_bytes(pid: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let line = status.lines().find_map(|it| it.strip_prefix("VmRSS:"));
+    let kibibytes = line.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
+    kibibytes.unwrap_or(0) * 1024
+}
+
+/// Disk space below a path. Files that a process deletes meanwhile do not count.
+fn disk_bytes(path: &Path) -> u64 {
+    let Ok(metadata) = path.symlink_metadata() else {
+        return 0;
+    };
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let below: u64 = entries.map(|it| disk_bytes(&it.path())).sum();
+    // The system counts in blocks of 512 bytes.
+    metadata.blocks() * 512 + below
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adds_up_processor_time_of_a_program_with_any_name() {
+        let stat = "7 (a) b) S 1 7 7 0 -1 4194560 1 2 3 4 10 20 30 40 20 0 9 0 100";
+        assert_eq!(cpu_ticks(stat), 100.0);
+        assert_eq!(cpu_ticks(""), 0.0);
+    }
+
+    #[test]
+    fn measures_this_process() {
+        assert!(resident_bytes(std::process::id()) > 0);
+        assert_eq!(resident_bytes(0), 0);
+    }
+}

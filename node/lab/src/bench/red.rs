@@ -1,0 +1,207 @@
+//! `redlatch bench red`: measures how long a RED takes from its signature to its latch in the journal.
+//!
+//! ```text
+//!   officer ─ signed order ─▶ sentinel: RED in its outbox ─▶ nodes: latched in the journal
+//!      └────────────────────────────── measured ──────────────────────────────┘
+//! ```
+//!
+//! Each RED stops another mission that no intent names, so it stops no work. But every RED stays in force until persons
+//! reset it, and too many of them stop everything. So each run raises few REDs, and each organism allows few runs. This
+//! benchmark resets nothing, because a reset lowers every grant.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::client::random;
+use redlatch_client::red::show;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::{client_type, world};
+use redlatch_proto::answer::NoAnswer;
+use redlatch_proto::v1;
+use redlatch_proto::v1::sentinel_client::SentinelClient;
+use redlatch_terminal::{Common, Done};
+use redlatch_types::event::Event;
+use redlatch_types::records::{RaiseOrderV1, RedScope, Text};
+use redlatch_types::{Canonical, Envelope, MissionId, OutboxEpoch, Scope, SigningKey};
+
+use super::decide::candidate::development_folder;
+use super::decide::follower::{Follower, Outcome};
+use super::load::{self, Load, Operation};
+
+/// Most REDs in force on one organism. With more than 256, sentinel and actuator stop everything.
+const IN_FORCE_MAX: usize = 200;
+/// Most REDs of one run. With 127 REDs whose stop is not complete, the sentinel's next RED stops everything.
+const REDS_PER_RUN: u16 = 100;
+/// How long a client waits for the sentinel's answer, and then for the latch.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a client waits if it may not raise another RED.
+const EXHAUSTED_PAUSE: Duration = Duration::from_secs(1);
+
+type Sentinel = client_type!(SentinelClient);
+
+#[derive(Args)]
+pub(super) struct Red {
+    #[command(flatten)]
+    load: Load,
+}
+
+pub(super) async fn run(arguments: &Red, common: &Common) -> Done {
+    let load = spread(&arguments.load);
+    let clients = clients(common, load.clients).await?;
+    let measured = load::run(&load, clients, "red").await?;
+    load::report("red", &load, &measured, common)
+}
+
+/// The same load. If it has no rate, the REDs of the run are spread evenly over its time.
+pub(super) fn spread(load: &Load) -> Load {
+    let seconds = f64::from(load.warmup) + f64::from(load.seconds);
+    let rate = load.rate.unwrap_or(f64::from(REDS_PER_RUN) / seconds);
+    Load {
+        rate: Some(rate),
+        ..load.clone()
+    }
+}
+
+/// What all clients share.
+struct Context {
+    scope: Scope,
+    key: SigningKey,
+    latches: Follower<OutboxEpoch>,
+    /// How many REDs this run may raise.
+    reds_max: usize,
+    /// How many REDs the clients have tried to raise.
+    tries: AtomicUsize,
+}
+
+/// Creates clients that raise REDs, as a safety officer.
+///
+/// # Errors
+/// [`Failure`] if this is no development organism, if a party does not answer, or if too many REDs are in force.
+pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<RedClient>, Failure> {
+    let client = common.current_client("operator").await?;
+    development_folder(common, &client)?;
+    let in_force = client.in_force().await?.grounds.len();
+    let entries = show::outbox(&client).await?.open;
+    let open = entries.iter().filter(|it| it.progress != "closed");
+    let open = open.count();
+    let reds_max = reds_max(in_force, open);
+    if reds_max == 0 {
+        let text = format!("refused: {in_force} REDs are in force, and {open} are not complete");
+        return Err(Failure::new(ExitCode::Refused, text)
+            .hint("measure on a new development organism: more REDs would stop everything"));
+    }
+    let tree_size = client.signed_status().await?.record().tree_size;
+    let context = Arc::new(Context {
+        scope: client.genesis.scope(),
+        key: client.key()?,
+        latches: Follower::start(&client.nodes, tree_size, latch),
+        reds_max,
+        tries: AtomicUsize::new(0),
+    });
+    let new_client = |_| -> Result<RedClient, Failure> {
+        let link = client.sentinel()?;
+        Ok(RedClient {
+            sentinel: SentinelClient::with_interceptor(link.channel(), link.interceptor()),
+            context: Arc::clone(&context),
+        })
+    };
+    (0..count).map(new_client).collect()
+}
+
+/// How many REDs a run may raise if `in_force` are in force and the stops of `open` are not complete.
+fn reds_max(in_force: usize, open: usize) -> usize {
+    let by_force = IN_FORCE_MAX.saturating_sub(in_force.max(open));
+    by_force.min(usize::from(REDS_PER_RUN).saturating_sub(open))
+}
+
+/// The RED that this event latches.
+fn latch(event: &Event) -> Option<(OutboxEpoch, Outcome)> {
+    match event {
+        Event::RedLatched(receipt, ..) => Some((receipt.sentinel_outbox_epoch, Ok(()))),
+        _ => None,
+    }
+}
+
+/// Raises one RED after the other, each on a new mission.
+pub(super) struct RedClient {
+    sentinel: Sentinel,
+    context: Arc<Context>,
+}
+
+impl Operation for RedClient {
+    async fn perform(&mut self) -> Result<(), String> {
+        if self.context.tries.fetch_add(1, Ordering::Relaxed) >= self.context.reds_max {
+            // Without a pause, a closed loop would only count this error.
+            world::sleep(EXHAUSTED_PAUSE).await;
+            return Err("reds_used_up".to_owned());
+        }
+        let request = v1::RaiseRequest {
+            order: self.context.new_order()?,
+        };
+        let raised = match world::timeout(TIMEOUT, self.sentinel.raise(request)).await {
+            Ok(Ok(answer)) => OutboxEpoch(answer.into_inner().outbox_epoch),
+            Ok(Err(status)) => {
+                return Err(match NoAnswer::of(&status) {
+                    Some(NoAnswer::Denied | NoAnswer::Invalid) => "refused".to_owned(),
+                    _ => "unavailable".to_owned(),
+                });
+            }
+            Err(_) => return Err("timeout".to_owned()),
+        };
+        match self.context.latches.wait(&raised, TIMEOUT).await {
+            Some(outcome) => outcome.map_err(str::to_owned),
+            None => Err("not_latched".to_owned()),
+        }
+    }
+}
+
+impl Context {
+    /// A signed order to stop a mission that does not exist.
+    fn new_order(&self) -> Result<Vec<u8>, String> {
+        let order_id = random();
+        let unique = order_id.to_string();
+        let mission = format!("bench-{}", unique.get(..16).unwrap_or(&unique));
+        let mission: MissionId = mission.parse().map_err(|_| "invalid".to_owned())?;
+        let order = RaiseOrderV1 {
+            order_id,
+            scope: RedScope::Mission(mission),
+            verbs: Vec::new(),
+            rollback_candidate_plan_digest_optional: None,
+            reason: Text::lossy("a benchmark"),
+        };
+        Ok(Envelope::seal(self.scope, &self.key, &order).to_canonical())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// See `STANDING_MAX`, `HELD_MAX` and `OPEN_MAX` of the sentinel and the actuator.
+    #[test]
+    fn a_run_never_raises_so_many_reds_that_everything_stops() {
+        for in_force in 0..300 {
+            for open in 0..=in_force {
+                let left = reds_max(in_force, open);
+                assert!(left == 0 || in_force + left <= 200, "{in_force} {open}");
+                assert!(left == 0 || open + left <= 100, "{in_force} {open}");
+            }
+        }
+        assert_eq!(reds_max(0, 0), 100);
+    }
+
+    #[test]
+    fn spreads_the_reds_over_the_run_unless_the_user_gives_a_rate() {
+        let load = |rate| Load {
+            clients: 1,
+            rate,
+            seconds: 8,
+            warmup: 2,
+        };
+        assert_eq!(spread(&load(None)).rate, Some(10.0));
+        assert_eq!(spread(&load(Some(3.0))).rate, Some(3.0));
+    }
+}

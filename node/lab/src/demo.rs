@@ -1,0 +1,112 @@
+//! `redlatch demo`: creates a temporary development organism, lands commits, stops everything, and prints a timeline.
+//!
+//! ```text
+//!   init, dev ─▶ nine processes ◀── land, gate attest, red raise: this tool, as a person would call it
+//!                    │
+//!                    └─ leaves of the journal, signed records ─▶ timeline, assertions ─▶ exit code
+//! ```
+//!
+//! Every line with a position was read back from the nodes' journals. The demo uses only commands that any user can
+//! run. Its exit code is 0 only if every assertion held.
+
+mod cluster;
+mod evidence;
+mod journal;
+mod landing;
+mod mission;
+mod repository;
+mod stop;
+mod strict;
+mod timeline;
+mod tool;
+
+use clap::Args;
+use redlatch_admin::dev;
+use redlatch_client::Failure;
+use redlatch_client::git::Git;
+use redlatch_link::exit::ExitCode;
+use redlatch_terminal::output::{self, Format};
+use redlatch_terminal::{Common, Done};
+
+use cluster::DemoCluster;
+use repository::Repository;
+use timeline::print_scene;
+
+/// How many verifiers may reject a landing that still succeeds.
+const DISSENTS_MAX: u8 = 1;
+
+/// Options of `redlatch demo`.
+#[derive(Args)]
+pub struct DemoArguments {
+    /// How many verifiers get a stricter file-size limit. With 2 or more, the landing is refused.
+    #[arg(long, value_name = "VERIFIERS", default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=4))]
+    strict: u8,
+    /// Show a mission instead: work that advances only on proof, through a branch, a lost leader and a RED.
+    #[arg(long, conflicts_with = "strict")]
+    mission: bool,
+    /// Keep the organism's folder and print its path.
+    #[arg(long)]
+    keep: bool,
+}
+
+/// Runs `redlatch demo`.
+pub async fn run(arguments: &DemoArguments, common: &Common) -> Done {
+    if common.output == Format::Json {
+        return Err(Failure::new(ExitCode::Usage, "the demo has no JSON output")
+            .hint("redlatch -o json journal tail prints a journal as JSON"));
+    }
+    let folder = tempfile::Builder::new()
+        .prefix("redlatch-demo-")
+        .tempdir()
+        .map_err(|error| {
+            Failure::new(
+                ExitCode::Error,
+                format!("cannot create a temporary folder: {error}"),
+            )
+        })?;
+    // Fail before anything is started if git is missing.
+    Git::in_folder(folder.path()).run(&["version"])?;
+    let mut cluster = DemoCluster::new(folder.path())?;
+    let played = tokio::select! {
+        biased;
+        () = dev::stopped() => Err(Failure::new(ExitCode::Error, "interrupted")),
+        () = output::reader_gone() => Err(Failure::new(ExitCode::Error, "the demo's output was closed")),
+        played = play(&mut cluster, arguments) => played,
+    };
+    let closed = cluster.close().await;
+    let kept = if arguments.keep || played.is_err() || closed.is_err() {
+        Some(folder.keep())
+    } else {
+        None
+    };
+    if let Err(failure) = played.and(closed) {
+        let logs = kept.map(|it| it.join("organism/logs").display().to_string());
+        return Err(failure.hint(format!("the logs are in {}", logs.unwrap_or_default())));
+    }
+    if let Some(kept) = kept {
+        output::write_text(&format!("\nthe organism's folder is {}\n", kept.display()))?;
+    }
+    output::write_text("\nevery assertion held\n")?;
+    Ok(0)
+}
+
+async fn play(cluster: &mut DemoCluster, arguments: &DemoArguments) -> Result<(), Failure> {
+    print_scene(
+        "start nine processes, each with its own keys, and protect a git repository with a gate",
+    )?;
+    let strict = match arguments.mission {
+        true => 0,
+        false => arguments.strict,
+    };
+    cluster.open(strict).await?;
+    let repository = Repository::create(cluster).await?;
+    if arguments.mission {
+        return mission::play(cluster, &repository).await;
+    }
+    if arguments.strict > DISSENTS_MAX {
+        return strict::play(cluster, &repository, arguments.strict).await;
+    }
+    landing::land_first_commit(cluster, &repository, arguments.strict).await?;
+    landing::land_while_leader_dies(cluster, &repository).await?;
+    stop::play(cluster, &repository).await
+}

@@ -1,0 +1,91 @@
+//! Verifies receipts as an offline auditor does: with two files, and without a connection to the cluster.
+
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+
+use super::cluster::DemoCluster;
+use super::repository::text;
+use super::timeline::{expect, print_detail, typed};
+
+/// Exit code of `receipt verify` for an invalid receipt.
+const EXIT_INVALID: i32 = 1;
+/// Lines of the answer of `receipt verify` that the demo prints.
+const PRINTED_KEYS: [&str; 4] = ["valid", "position", "root", "event"];
+
+/// Fetches the receipt of a leaf and verifies it with nothing but the trust policy. Then alters the receipt, and
+/// expects that the altered one is invalid.
+///
+/// # Errors
+/// [`Failure`] if either result is unexpected.
+pub(super) async fn verify(
+    cluster: &DemoCluster,
+    name: &str,
+    position: u64,
+    event: &str,
+) -> Result<(), Failure> {
+    let auditor = cluster.folder().join("auditor");
+    file::create_private_folder(&auditor)?;
+    let at = position.to_string();
+    let arguments = ["--dir", cluster.dir(), "receipt", "get", "--position", &at];
+    let receipt = cluster.tool.run_to_success(&arguments).await?;
+    let path = auditor.join(format!("{name}.tlog-proof"));
+    let policy = auditor.join("trust-policy.txt");
+    typed(&format!(
+        "{} > auditor/{name}.tlog-proof",
+        cluster.tool.typed(&arguments)
+    ))?;
+    file::replace_file(&path, receipt.as_bytes(), Access::Public)?;
+    let trust = file::read_file(&cluster.organism().join("trust-policy.txt"))?;
+    file::replace_file(&policy, &trust, Access::Public)?;
+
+    let (file, policy) = (text(&path)?, text(&policy)?);
+    let arguments = ["receipt", "verify", file, "--policy", policy];
+    typed(&cluster.tool.typed(&arguments))?;
+    let output = cluster.tool.run_to_success(&arguments).await?;
+    for line in output.lines() {
+        let (key, value) = line.split_once("  ").unwrap_or((line, ""));
+        if PRINTED_KEYS.contains(&key) {
+            print_detail(key, value.trim())?;
+        }
+    }
+    let has_event = output
+        .lines()
+        .any(|line| line.split_whitespace().eq(["event", event]));
+    expect(has_event, format!("a receipt of {event}"), &output)?;
+
+    let altered = auditor.join("altered.tlog-proof");
+    let bytes = alter(&receipt)?;
+    file::replace_file(&altered, bytes.as_bytes(), Access::Public)?;
+    let arguments = ["receipt", "verify", text(&altered)?, "--policy", policy];
+    cluster
+        .tool
+        .run(&arguments)
+        .await?
+        .expect_exit_code(EXIT_INVALID)?;
+    Ok(())
+}
+
+/// Changes the position in a receipt.
+fn alter(receipt: &str) -> Result<String, Failure> {
+    let index = receipt.lines().find(|line| line.starts_with("index "));
+    let index = index.ok_or_else(|| {
+        Failure::new(
+            ExitCode::Error,
+            "expected an `index` line in the receipt; saw none",
+        )
+    })?;
+    Ok(receipt.replacen(index, "index 0", 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_the_position_in_a_receipt() {
+        let altered = alter("c2sp.org/tlog-proof@v1\nindex 17\nx\n").expect("altered");
+        assert_eq!(altered, "c2sp.org/tlog-proof@v1\nindex 0\nx\n");
+        assert!(alter("nothing").is_err());
+    }
+}

@@ -1,0 +1,558 @@
+//! The landings of the demo. Each commit is attested, frozen, decided and committed, and then its branch moves.
+
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_client::git::ObjectId;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1::ProgressVote;
+use redlatch_terminal::output;
+use redlatch_types::event::{Authorized, Event};
+use redlatch_types::records::{
+    AgentQuorumDecisionV1, OutcomeKind, PositiveAuthorityTransactionV1, SentinelVerdictV1, Verdict,
+    VoteV1, VoteVerdict,
+};
+use redlatch_types::{Envelope, IntentDigest, MarkerNumber, TransactionId};
+use rustix::process::Signal;
+
+use super::cluster::{DemoCluster, STRICT_BYTES, signal};
+use super::evidence;
+use super::journal::{Journal, read_all_leaves};
+use super::repository::{BRANCH, Repository, text};
+use super::timeline::{expect, held, print_detail, print_leaf, print_scene, short, typed};
+use super::tool::{CommandOutput, RunningCommand};
+
+/// Timeout for a whole landing.
+const LANDING_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long to wait for a leaf before checking whether the `land` process has ended.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// Timeout for the coordinator to show a verifier's findings.
+const FINDINGS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Number of verifiers, and of the approvals that a decision needs.
+const VOTERS: usize = 4;
+const APPROVALS: usize = 3;
+
+/// A running landing, with everything read about it so far.
+pub(super) struct Landing {
+    commit: ObjectId,
+    journal: Journal,
+    /// The `redlatch land` process, or `None` after [`Landing::kill`].
+    running: Option<RunningCommand>,
+    intent: Option<IntentDigest>,
+    transaction: Option<TransactionId>,
+    /// Position and number of the commit marker.
+    marker: Option<(u64, MarkerNumber)>,
+    /// Position and kind of the reported outcome.
+    outcome: Option<(u64, OutcomeKind)>,
+}
+
+/// A step up to which a landing is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    /// The intent is frozen.
+    Frozen,
+    /// The transaction is prepared.
+    Prepared,
+    /// The commit marker is written.
+    Committed,
+    /// The gate has reported the effect.
+    Reported,
+}
+
+/// Shows that a plain push is refused, that the same commit lands after a decision, and that its receipt is valid.
+pub(super) async fn land_first_commit(
+    cluster: &DemoCluster,
+    repository: &Repository,
+    dissents: u8,
+) -> Result<(), Failure> {
+    print_scene("a plain git push is refused, because no committed intent allows it")?;
+    let content = "A change that is larger than one verifier likes.\n".repeat(5);
+    let commit = repository.commit("CHANGES", &content)?;
+    let push = repository.push(&commit, None)?;
+    print_detail("gate", &push.gate_answer)?;
+    push.expect_refused()?;
+    repository.expect_head(None)?;
+    held("the branch does not exist")?;
+
+    print_scene(
+        "the same commit lands after a check, GREEN from the sentinel and 3 of 4 approvals",
+    )?;
+    attest(cluster, repository, &commit).await?;
+    let mut landing = Landing::start(cluster, repository, &commit, cluster.size().await?).await?;
+    landing.read_until(cluster, Step::Reported).await?;
+    let (intent, (at, marker)) = landing.landed().await?;
+    expect_dissents(cluster, intent, dissents.into()).await?;
+    repository.expect_head(Some(&commit))?;
+    held(&format!("push accepted: {BRANCH} is at {}", short(&commit)))?;
+
+    print_scene("the receipt of the commit is verified offline, with two files")?;
+    evidence::verify(cluster, "commit", at, "committed").await?;
+    held(&format!(
+        "the receipt proves commit marker {marker}; the altered receipt is refused"
+    ))
+}
+
+/// Kills the leader during a landing, after PREPARE. Every journal must still have exactly one marker.
+pub(super) async fn land_while_leader_dies(
+    cluster: &mut DemoCluster,
+    repository: &Repository,
+) -> Result<(), Failure> {
+    print_scene("the leader is killed during a second landing, right after PREPARE")?;
+    let commit = repository.commit("SECOND", "small\n")?;
+    attest(cluster, repository, &commit).await?;
+    let (leader, term) = cluster.leader().await?;
+    let from = cluster.size().await?;
+    let mut landing = Landing::start(cluster, repository, &commit, from).await?;
+    landing.journal = Journal::new(cluster.node(&leader)?, from);
+    landing.read_until(cluster, Step::Prepared).await?;
+    cluster.kill_leader(&leader, term)?;
+    let read = landing.journal.position();
+    landing.journal = Journal::new(cluster.client()?.another_connection()?, read);
+    landing.read_until(cluster, Step::Reported).await?;
+    let reported = landing.outcome.map_or(0, |(at, _)| at);
+    let (intent, _) = landing.landed().await?;
+    cluster.expect_leader_after(term).await?;
+    repository.expect_head(Some(&commit))?;
+    cluster.restart_node(&leader)?;
+    cluster.wait_for_leaves(reported.saturating_add(1)).await?;
+    expect_one_marker(cluster, intent).await
+}
+
+/// Reads the whole journal of each node, and expects exactly one marker for the intent, at the same position.
+pub(super) async fn expect_one_marker(
+    cluster: &DemoCluster,
+    intent: IntentDigest,
+) -> Result<(), Failure> {
+    let mut journals = Vec::new();
+    for name in cluster.nodes()? {
+        let leaves = read_all_leaves(&cluster.node(&name)?).await?;
+        let of_intent = |event: &Event| matches!(event, Event::Committed(marker) if marker.intent_digest == intent);
+        let markers: Vec<usize> = (0..leaves.len())
+            .filter(|at| of_intent(&leaves[*at].0))
+            .collect();
+        let actual = format!(
+            "{} leaves; commit marker of this intent at {markers:?}",
+            leaves.len()
+        );
+        print_detail(&name, &actual)?;
+        expect(markers.len() == 1, format!("one marker on {name}"), &actual)?;
+        journals.push((name, leaves));
+    }
+    let shortest = journals.iter().map(|(_, leaves)| leaves.len()).min();
+    let common = shortest.unwrap_or(0);
+    let equal = journals
+        .windows(2)
+        .all(|pair| matches!(pair, [(_, one), (_, other)] if one[..common] == other[..common]));
+    expect(
+        equal,
+        format!("the same first {common} leaves on every node"),
+        "different ones",
+    )?;
+    held(&format!(
+        "exactly one marker, in every node's journal; their first {common} leaves are identical"
+    ))
+}
+
+/// Runs the check on the commit and signs the result.
+pub(super) async fn attest(
+    cluster: &DemoCluster,
+    repository: &Repository,
+    commit: &ObjectId,
+) -> Result<(), Failure> {
+    let (id, out) = (commit.to_string(), receipt_file(cluster, commit));
+    let arguments = [
+        "--dir",
+        cluster.dir(),
+        "gate",
+        "attest",
+        "--repo",
+        text(repository.work())?,
+        "--commit",
+        &id,
+        "--command",
+        "cat * && echo checked",
+        "--expect",
+        "checked",
+        "--out",
+        &out,
+    ];
+    typed(&cluster.tool.typed(&arguments))?;
+    let output_text = cluster.tool.run_to_success(&arguments).await?;
+    for line in output_text.lines().take(2) {
+        let (word, rest) = line.split_once("  ").unwrap_or((line, ""));
+        print_detail(word, rest.trim())?;
+    }
+    Ok(())
+}
+
+fn receipt_file(cluster: &DemoCluster, commit: &ObjectId) -> String {
+    let name = format!("checked-{}.receipt", &commit.to_string()[..8]);
+    cluster.folder().join(name).display().to_string()
+}
+
+impl Landing {
+    /// Starts `redlatch land` with the commit's receipt, and reads the journal from position `from` on.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process cannot be started.
+    pub(super) async fn start(
+        cluster: &DemoCluster,
+        repository: &Repository,
+        commit: &ObjectId,
+        from: u64,
+    ) -> Result<Landing, Failure> {
+        Landing::start_with(cluster, repository, commit, from, &[]).await
+    }
+
+    /// Like [`Landing::start`], with more options for `redlatch land`.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process cannot be started.
+    pub(super) async fn start_with(
+        cluster: &DemoCluster,
+        repository: &Repository,
+        commit: &ObjectId,
+        from: u64,
+        options: &[&str],
+    ) -> Result<Landing, Failure> {
+        let (id, receipt, bare) = (
+            commit.to_string(),
+            receipt_file(cluster, commit),
+            repository.bare(),
+        );
+        let mut arguments = vec![
+            "--dir",
+            cluster.dir(),
+            "land",
+            "--repo",
+            &bare,
+            "--source",
+            text(repository.work())?,
+            "--ref",
+            BRANCH,
+            "--commit",
+            &id,
+            "--evidence",
+            &receipt,
+        ];
+        arguments.extend(options);
+        typed(&cluster.tool.typed(&arguments))?;
+        Ok(Landing {
+            commit: commit.clone(),
+            journal: Journal::new(cluster.client()?.another_connection()?, from),
+            running: Some(cluster.tool.start(&arguments)?),
+            intent: None,
+            transaction: None,
+            marker: None,
+            outcome: None,
+        })
+    }
+
+    /// The intent of this landing.
+    ///
+    /// # Errors
+    /// [`Failure`] if its freeze was not read yet.
+    pub(super) fn intent(&self) -> Result<IntentDigest, Failure> {
+        self.intent
+            .ok_or_else(|| missing_in_journal("the freeze of the intent"))
+    }
+
+    /// Kills the `redlatch land` process. The nodes continue with the landing.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process has already ended.
+    pub(super) async fn kill(&mut self) -> Result<(), Failure> {
+        typed("kill -9 redlatch land")?;
+        let running = self.running.take().ok_or_else(was_killed)?;
+        signal(running.pid, Signal::KILL)?;
+        let ran = running.end().await?;
+        expect(
+            ran.code.is_none(),
+            "the client to end by a signal",
+            ran.error(),
+        )
+    }
+
+    /// Waits for the end of the `redlatch land` process.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process was killed.
+    pub(super) async fn end(self) -> Result<CommandOutput, Failure> {
+        self.running.ok_or_else(was_killed)?.end().await
+    }
+
+    /// Reads and prints the leaves of this landing up to a step.
+    ///
+    /// # Errors
+    /// [`Failure`] if the landing ends before this step or takes too long.
+    pub(super) async fn read_until(
+        &mut self,
+        cluster: &DemoCluster,
+        step: Step,
+    ) -> Result<(), Failure> {
+        let until = Monotonic::now().plus(LANDING_TIMEOUT);
+        loop {
+            let has_ended = self.running.as_ref().is_some_and(RunningCommand::has_ended);
+            if let Some((at, event)) = self.journal.next(POLL_INTERVAL).await? {
+                if self.step(cluster, at, &event).await? == Some(step) {
+                    return Ok(());
+                }
+            } else if let Some(running) = self.running.take_if(|_| has_ended) {
+                // All its leaves are read, so `land` gave up before this step.
+                running.end().await?.expect_exit_code(0)?;
+                return Err(missing_in_journal("the next step of the landing"));
+            } else if Monotonic::now() >= until {
+                return Err(missing_in_journal("the next step of the landing"));
+            }
+        }
+    }
+
+    async fn step(
+        &mut self,
+        cluster: &DemoCluster,
+        at: u64,
+        event: &Event,
+    ) -> Result<Option<Step>, Failure> {
+        match event {
+            Event::Frozen(digest, _, intent, _) => {
+                let landing = intent.payload.land();
+                if let Some(land) = landing.filter(|it| it.new.0 == self.commit.bytes()) {
+                    self.intent = Some(*digest);
+                    let (new, reference) = (short(&self.commit), &land.resource.reference);
+                    let line = format!("intent {}: move {reference} to {new}", short(digest));
+                    print_leaf(at, "FROZEN", &line)?;
+                    return Ok(Some(Step::Frozen));
+                }
+            }
+            Event::Authorized(body) if self.is_about(&body.decision.binding.intent_digest) => {
+                let id = PositiveAuthorityTransactionV1::id_of(&body.capability_id);
+                self.transaction = Some(id);
+                decision(cluster, at, body).await?;
+            }
+            Event::Prepared(id, _) if Some(*id) == self.transaction => {
+                print_leaf(
+                    at,
+                    "PREPARE",
+                    &format!("transaction {}; the branch has not moved yet", short(id)),
+                )?;
+                return Ok(Some(Step::Prepared));
+            }
+            Event::Committed(marker) if self.is_about(&marker.intent_digest) => {
+                self.marker = Some((at, marker.marker));
+                let time = output::time(marker.committed_at);
+                print_leaf(
+                    at,
+                    "COMMIT",
+                    &format!("marker {}, at {time}", marker.marker),
+                )?;
+                return Ok(Some(Step::Committed));
+            }
+            Event::EffectClaimed(id, ..) if Some(*id) == self.transaction => {
+                print_leaf(at, "CLAIM", "the gate is about to move the branch")?;
+            }
+            Event::EffectReported(id, outcome, ..) if Some(*id) == self.transaction => {
+                self.outcome = Some((at, *outcome));
+                print_leaf(at, "EFFECT", &format!("{outcome}: the branch moved"))?;
+                return Ok(Some(Step::Reported));
+            }
+            _ => {}
+        }
+        Ok(None)
+    }
+
+    fn is_about(&self, intent: &IntentDigest) -> bool {
+        self.intent.as_ref() == Some(intent)
+    }
+
+    /// Expects a complete landing: exit code 0, a marker, and an effect that is done. Returns the intent, and position
+    /// and number of the marker.
+    ///
+    /// # Errors
+    /// [`Failure`] if anything is missing.
+    pub(super) async fn landed(self) -> Result<(IntentDigest, (u64, MarkerNumber)), Failure> {
+        let intent = self.intent()?;
+        let marker = self
+            .marker
+            .ok_or_else(|| missing_in_journal("the marker"))?;
+        let is_done = matches!(self.outcome, Some((_, OutcomeKind::Done)));
+        let actual = self
+            .outcome
+            .map_or("none".to_owned(), |(_, it)| it.to_string());
+        expect(is_done, "the effect to be done", actual)?;
+        self.end().await?.expect_exit_code(0)?;
+        Ok((intent, marker))
+    }
+}
+
+fn was_killed() -> Failure {
+    Failure::new(ExitCode::Error, "the redlatch land process was killed")
+}
+
+/// The failure for something that did not happen.
+pub(super) fn missing_in_journal(what: &str) -> Failure {
+    let text = format!("expected {what} in the journal; saw none");
+    Failure::new(ExitCode::Error, text)
+}
+
+/// Prints a decision: the GREEN, the votes with their findings, and the group signature. Verifies each signature.
+async fn decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(), Failure> {
+    let intent = body.decision.binding.intent_digest;
+    let roster = &cluster.client()?.genesis.roster;
+    print_leaf(
+        at,
+        "AUTHORIZED",
+        "one decision and one single-use permission, based on:",
+    )?;
+    let green = body.green.open::<SentinelVerdictV1>().map_err(forged)?;
+    let by_sentinel = *green.key() == roster.sentinel.key;
+    let verdict = green.record();
+    let is_green =
+        by_sentinel && verdict.verdict == Verdict::Green && verdict.intent_digest == intent;
+    expect(
+        is_green,
+        "a GREEN for this intent, signed by the sentinel",
+        verdict.verdict,
+    )?;
+    print_detail(
+        "GREEN",
+        &format!(
+            "signed by the sentinel, valid until {}",
+            output::time(verdict.expires_at)
+        ),
+    )?;
+    for vote in body.votes() {
+        print_vote(cluster, vote).await?;
+    }
+    let basis = body.quorum().ok_or_else(|| {
+        Failure::new(
+            ExitCode::Error,
+            "expected a decision by the four verifiers; saw another kind",
+        )
+    })?;
+    let group = basis.decision.open::<AgentQuorumDecisionV1>();
+    let group = group.map_err(forged)?;
+    let key = cluster.group_key()?;
+    expect(
+        *group.key() == key,
+        "a signature with the quorum's key",
+        short(group.key()),
+    )?;
+    let votes = &group.record().signed_votes_dissents;
+    let approvals = votes.iter().filter(|it| it.verdict == VoteVerdict::Approve);
+    let (approvals, total) = (approvals.count(), votes.len());
+    expect(approvals >= APPROVALS, "three approvals or more", approvals)?;
+    expect(total == VOTERS, "four votes", total)?;
+    // Three verifiers sign, even if all four approve.
+    let signers = group.record().signers.len();
+    let line = format!(
+        "{signers} of {total}, verified with group key {}",
+        short(key)
+    );
+    print_detail("GROUP SIGNATURE", &line)
+}
+
+fn forged(error: impl std::fmt::Display) -> Failure {
+    let text = format!("expected a valid signature; saw {error}");
+    Failure::new(ExitCode::Error, text)
+}
+
+/// Prints one vote. For a rejection, also prints the findings, after checking them against the digest in the vote.
+async fn print_vote(cluster: &DemoCluster, envelope: &Envelope) -> Result<(), Failure> {
+    let signed = envelope.open::<VoteV1>().map_err(forged)?;
+    let vote = signed.record();
+    let seats = &cluster.client()?.genesis.roster.verifiers;
+    let seat = seats.iter().find(|it| it.verifier_id == vote.verifier_id);
+    let domain = seat
+        .filter(|it| it.vote_key == *signed.key())
+        .map(|it| it.failure_domain.to_string());
+    let id = vote.verifier_id.as_str();
+    expect(
+        domain.is_some(),
+        format!("a vote signed with the key of {id}"),
+        short(signed.key()),
+    )?;
+    let domain = domain.unwrap_or_default();
+    print_detail(
+        "vote",
+        &format!("{id} {:<8} {domain}", vote.verdict.to_string()),
+    )?;
+    if vote.verdict != VoteVerdict::Approve {
+        let found = findings(cluster, vote.intent_digest, id).await?;
+        let same = found.findings_digest == vote.findings_digest.0;
+        expect(same, "the findings that the vote signs", "different ones")?;
+        print_findings(&found)?;
+    }
+    Ok(())
+}
+
+/// Prints the findings that support a verifier's verdict.
+pub(super) fn print_findings(vote: &ProgressVote) -> Result<(), Failure> {
+    let against = vote.findings.iter().filter(|it| it.verdict == vote.verdict);
+    for finding in against {
+        for sentence in &finding.sentences {
+            print_detail(
+                "finding",
+                &format!("{} {}: {sentence}", vote.verifier, finding.evaluator),
+            )?;
+        }
+    }
+    Ok(())
+}
+
+/// The vote of a verifier with its findings, as the coordinator shows it.
+pub(super) async fn findings(
+    cluster: &DemoCluster,
+    intent: IntentDigest,
+    verifier: &str,
+) -> Result<ProgressVote, Failure> {
+    let client = cluster.client()?;
+    let until = Monotonic::now().plus(FINDINGS_TIMEOUT);
+    loop {
+        let progress = client.nodes.progress(intent, client.left()).await?;
+        let mut votes = progress.votes.into_iter();
+        let vote = votes.find(|it| it.verifier == verifier && !it.findings.is_empty());
+        if let Some(vote) = vote {
+            return Ok(vote);
+        }
+        let late = Monotonic::now() >= until;
+        expect(!late, format!("the findings of {verifier}"), "none")?;
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Expects the given number of rejections, each because of the stricter size limit.
+async fn expect_dissents(
+    cluster: &DemoCluster,
+    intent: IntentDigest,
+    rejections: usize,
+) -> Result<(), Failure> {
+    for verifier in (1..=VOTERS).rev().take(rejections) {
+        let vote = findings(cluster, intent, &format!("v{verifier}")).await?;
+        expect_too_large(&vote)?;
+    }
+    if rejections > 0 {
+        held("the rejecting vote and its finding are on record; three approvals were enough")?;
+    }
+    Ok(())
+}
+
+/// Expects that a vote rejects because of the stricter size limit.
+pub(super) fn expect_too_large(vote: &ProgressVote) -> Result<(), Failure> {
+    let rule = format!("at most {STRICT_BYTES} are allowed");
+    let mut sentences = vote.findings.iter().flat_map(|it| &it.sentences);
+    let by_rule = vote.verdict == VoteVerdict::Reject.to_string()
+        && sentences.any(|sentence| sentence.contains(&rule));
+    let found: Vec<&str> = vote
+        .findings
+        .iter()
+        .flat_map(|it| &it.sentences)
+        .map(String::as_str)
+        .collect();
+    let actual = format!("{}: {}", vote.verdict, found.join("; "));
+    expect(
+        by_rule,
+        format!("{} to reject: {rule}", vote.verifier),
+        actual,
+    )
+}

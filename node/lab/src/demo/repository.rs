@@ -1,0 +1,172 @@
+//! The demo's git repositories: a bare one behind a gate, and a work tree in which commits are made.
+
+use std::path::{Path, PathBuf};
+
+use redlatch_client::Failure;
+use redlatch_client::git::{self, Git, ObjectFormat, ObjectId};
+use redlatch_gate::push::INTENT_OPTION;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_types::IntentDigest;
+
+use super::cluster::DemoCluster;
+use super::timeline::{expect, typed};
+
+/// The branch that the gate protects.
+pub(super) const BRANCH: &str = "refs/heads/main";
+
+/// The bare repository and the work tree.
+pub(super) struct Repository {
+    bare: PathBuf,
+    work: PathBuf,
+}
+
+/// The result of a push.
+pub(super) struct Push {
+    pub(super) accepted: bool,
+    /// The gate's error line, or else git's reason.
+    pub(super) gate_answer: String,
+}
+
+impl Push {
+    /// Expects that the gate refused the push. A push can also fail because of git itself.
+    ///
+    /// # Errors
+    /// [`Failure`] with the reason that was given.
+    pub(super) fn expect_refused(&self) -> Result<(), Failure> {
+        let by_gate = !self.accepted && self.gate_answer.starts_with("refused ");
+        expect(by_gate, "the gate to refuse the push", &self.gate_answer)
+    }
+}
+
+impl Repository {
+    /// Creates both repositories and installs the gate in the bare one.
+    ///
+    /// # Errors
+    /// [`Failure`] if git or the installation fails.
+    pub(super) async fn create(cluster: &DemoCluster) -> Result<Repository, Failure> {
+        let repository = Repository {
+            bare: cluster.organism().join("repositories/demo.git"),
+            work: cluster.folder().join("work"),
+        };
+        for folder in [&repository.bare, &repository.work] {
+            file::create_private_folder(folder)?;
+        }
+        let (work, bare) = (repository.git(), Git::in_folder(&repository.bare));
+        bare.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."])?;
+        work.run(&["init", "-q", "--template=", "-b", "main", "."])?;
+        let path = repository.bare();
+        let install = ["--dir", cluster.dir(), "gate", "install", "--repo", &path];
+        typed(&cluster.tool.typed(&install))?;
+        cluster.tool.run_to_success(&install).await?;
+        Ok(repository)
+    }
+
+    /// Path of the bare repository.
+    pub(super) fn bare(&self) -> String {
+        self.bare.display().to_string()
+    }
+
+    /// Path of the work tree.
+    pub(super) fn work(&self) -> &Path {
+        &self.work
+    }
+
+    fn git(&self) -> Git {
+        Git::in_folder(&self.work)
+    }
+
+    /// Creates a commit that adds one file.
+    ///
+    /// # Errors
+    /// [`Failure`] if git fails.
+    pub(super) fn commit(&self, name: &str, content: &str) -> Result<ObjectId, Failure> {
+        file::replace_file(&self.work.join(name), content.as_bytes(), Access::Public)?;
+        let git = self.git();
+        git.run(&["add", "--", name])?;
+        let message = format!("Add {name}");
+        git.run(&[
+            "-c",
+            "user.name=demo",
+            "-c",
+            "user.email=demo@localhost",
+            "-c",
+            "commit.gpgSign=false",
+            "commit",
+            "-q",
+            "-m",
+            &message,
+        ])?;
+        Ok(git.resolve("HEAD", ObjectFormat::Sha1)?)
+    }
+
+    /// Pushes a commit to the branch with plain git. Names the intent in a push option, if there is one.
+    ///
+    /// # Errors
+    /// [`Failure`] if git cannot be run.
+    pub(super) fn push(
+        &self,
+        commit: &ObjectId,
+        intent: Option<IntentDigest>,
+    ) -> Result<Push, Failure> {
+        let spec = format!("{commit}:{BRANCH}");
+        let bare = self.bare();
+        let option = intent.map(|it| format!("{INTENT_OPTION}{it}"));
+        let mut arguments = vec!["push", "--porcelain"];
+        if let Some(option) = &option {
+            arguments.extend(["-o", option]);
+        }
+        arguments.extend([bare.as_str(), spec.as_str()]);
+        let option_text = option
+            .as_ref()
+            .map_or(String::new(), |_| "-o redlatch-intent=… ".to_owned());
+        typed(&format!("git push {option_text}demo.git {BRANCH}"))?;
+        let output = self.git().output(&arguments)?;
+        let messages = String::from_utf8_lossy(&output.stderr).into_owned();
+        let line = |mark: &str| {
+            messages
+                .lines()
+                .find_map(|it| Some(it.split_once(mark)?.1.trim()))
+        };
+        let gate = line("remote: error: ");
+        Ok(Push {
+            accepted: output.status.success(),
+            gate_answer: gate.map_or_else(|| git::reason(&messages), str::to_owned),
+        })
+    }
+
+    /// The current head of the protected branch.
+    ///
+    /// # Errors
+    /// [`Failure`] if git fails.
+    pub(super) fn head(&self) -> Result<Option<ObjectId>, Failure> {
+        let bare = Git::of_directory(&self.bare);
+        match bare.resolve(BRANCH, ObjectFormat::Sha1) {
+            Ok(id) => Ok(Some(id)),
+            Err(redlatch_client::git::GitError::NoCommit(_)) => Ok(None),
+            Err(other) => Err(other.into()),
+        }
+    }
+
+    /// Expects a certain head of the protected branch.
+    ///
+    /// # Errors
+    /// [`Failure`] if the head differs.
+    pub(super) fn expect_head(&self, expected: Option<&ObjectId>) -> Result<(), Failure> {
+        let id_text = |id: Option<&ObjectId>| id.map_or("nothing".to_owned(), ObjectId::to_string);
+        let head = self.head()?;
+        expect(
+            head.as_ref() == expected,
+            format!("{BRANCH} at {}", id_text(expected)),
+            id_text(head.as_ref()),
+        )
+    }
+}
+
+/// A path as a command-line argument.
+pub(super) fn text(path: &Path) -> Result<&str, Failure> {
+    path.to_str().ok_or_else(|| {
+        let text = format!("the path {} is not valid Unicode", path.display());
+        Failure::new(ExitCode::Usage, text).hint("set TMPDIR to a folder with an ASCII name")
+    })
+}

@@ -1,0 +1,305 @@
+//! The stop in the demo: an officer raises RED, the actuator holds the scope, the journal latches it, and nothing
+//! moves.
+
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_client::answer::{Status, Stop as Shown, View};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::event::Event;
+use redlatch_types::records::Verdict;
+use serde::de::DeserializeOwned;
+
+use super::cluster::DemoCluster;
+use super::evidence;
+use super::journal::{Journal, read_all_leaves};
+use super::landing::{self, Landing, Step};
+use super::repository::Repository;
+use super::timeline::{expect, held, print_detail, print_leaf, print_scene, short, typed};
+
+/// The scope that the RED of the ordinary demo stops.
+const SCOPE: &str = "action:land";
+/// Timeout for the stop, from RED to completion.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// Exit code of `status` while anything is stopped.
+const EXIT_STOPPED: i32 = 2;
+/// Exit code of a refusal.
+const EXIT_REFUSED: i32 = 3;
+
+/// Positions of the stop's steps in the journal: latched, terminal (complete), and acknowledged by the sentinel.
+#[derive(Default)]
+pub(super) struct Stop {
+    latched: Option<u64>,
+    terminal: Option<u64>,
+    acknowledged: Option<u64>,
+    /// The autonomy epoch before and after the stop.
+    epochs: Option<(u64, u64)>,
+}
+
+/// Raises RED after a landing has committed but before its branch has moved.
+///
+/// # Errors
+/// [`Failure`] if the branch still moves, or if the stop does not complete.
+pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
+    print_scene("a third landing commits, but its client is killed before it can push")?;
+    let head = repository.head()?;
+    let commit = repository.commit("THIRD", "small too\n")?;
+    landing::attest(cluster, repository, &commit).await?;
+    let from = cluster.size().await?;
+    let mut landing = Landing::start(cluster, repository, &commit, from).await?;
+    landing.read_until(cluster, Step::Prepared).await?;
+    landing.kill().await?;
+    landing.read_until(cluster, Step::Committed).await?;
+    let intent = landing.intent()?;
+
+    print_scene("RED: a safety officer stops all landings, and the journal latches the stop")?;
+    let stop = raise(cluster, SCOPE).await?;
+    let latched = stop.latched.unwrap_or(0);
+
+    print_scene("after RED no branch moves, not even for the landing that was already committed")?;
+    let push = repository.push(&commit, Some(intent))?;
+    print_detail("gate", &push.gate_answer)?;
+    push.expect_refused()?;
+    repository.expect_head(head.as_ref())?;
+    held("the branch did not move")?;
+    refused_landing(cluster, repository).await?;
+    repository.expect_head(head.as_ref())?;
+    expect_stop_in_status(cluster).await?;
+    expect_nothing_positive_after(cluster, latched).await?;
+
+    print_scene("the receipts of the stop are verified offline, with two files")?;
+    evidence::verify(cluster, "latch", latched, "red_latched").await?;
+    evidence::verify(
+        cluster,
+        "stop",
+        stop.terminal.unwrap_or(0),
+        "safety_terminal",
+    )
+    .await?;
+    held("the receipts prove the latch and its completion; the altered receipts are refused")
+}
+
+/// Raises RED, and prints each step of the stop from the journal.
+///
+/// # Errors
+/// [`Failure`] if the stop does not complete.
+pub(super) async fn raise(cluster: &DemoCluster, scope: &str) -> Result<Stop, Failure> {
+    let mut journal = Journal::new(
+        cluster.client()?.another_connection()?,
+        cluster.size().await?,
+    );
+    let raise = [
+        "--dir",
+        cluster.dir(),
+        "red",
+        "raise",
+        "--scope",
+        scope,
+        "--reason",
+        "the demo tests the stop",
+    ];
+    typed(&cluster.tool.typed(&raise))?;
+    let output = cluster.tool.run_to_success(&raise).await?;
+    let first = output.lines().next().unwrap_or_default();
+    print_detail("RED", first.trim_start_matches("RED").trim())?;
+    wait_for_hold(cluster, scope).await?;
+    let until = Monotonic::now().plus(STOP_TIMEOUT);
+    let mut stop = Stop::default();
+    while stop.acknowledged.is_none() {
+        match journal.next(POLL_INTERVAL).await? {
+            Some((at, event)) => stop.print_event(at, &event)?,
+            None => {
+                let late = Monotonic::now() >= until;
+                let actual = match (stop.latched, stop.terminal) {
+                    (None, _) => "no latch",
+                    (Some(_), None) => "a latch that is not complete",
+                    (Some(_), Some(_)) => "a stop that the sentinel has not closed",
+                };
+                expect(
+                    !late,
+                    "the stop to be latched, completed and acknowledged",
+                    actual,
+                )?;
+            }
+        }
+    }
+    expect(stop.latched.is_some(), "a latch", "none")?;
+    expect(stop.terminal.is_some(), "the end of the stop", "none")?;
+    let is_raised_by_one = stop.epochs.is_some_and(|(old, new)| new == old + 1);
+    expect(
+        is_raised_by_one,
+        "the autonomy epoch to rise by one",
+        stop.epochs.map_or("no change".to_owned(), |(old, new)| {
+            format!("{old} to {new}")
+        }),
+    )?;
+    held("the journal latched the RED and raised the autonomy epoch")?;
+    Ok(stop)
+}
+
+impl Stop {
+    fn print_event(&mut self, at: u64, event: &Event) -> Result<(), Failure> {
+        match event {
+            Event::RedLatched(receipt, _, ground, _) => {
+                self.latched.get_or_insert(at);
+                let scopes: Vec<String> = ground.scopes.iter().map(ToString::to_string).collect();
+                let line = format!(
+                    "latch {}: nothing commits any more in {}",
+                    receipt.latch_epoch,
+                    scopes.join(" ")
+                );
+                print_leaf(at, "LATCH", &line)
+            }
+            Event::SafetyIntentStored(intent) => {
+                let line = format!(
+                    "attempt {} to carry out the stop, signed by the actuator",
+                    intent.attempt_sequence
+                );
+                print_leaf(at, "SAFETY INTENT", &line)
+            }
+            Event::SafetyPrepared(id, ..) => {
+                print_leaf(at, "SAFETY PREPARE", &format!("transaction {}", short(id)))
+            }
+            Event::LatchCommitting(latch, _) => {
+                print_leaf(at, "SAFETY CLAIM", &format!("latch {latch}"))
+            }
+            Event::SafetyCommitted(marker) => {
+                let (old, new) = (marker.old_autonomy_epoch.0, marker.new_autonomy_epoch.0);
+                self.epochs = Some((old, new));
+                let line = format!(
+                    "marker {}, autonomy epoch {old} to {new}: older permissions are void",
+                    marker.marker
+                );
+                print_leaf(at, "SAFETY COMMIT", &line)
+            }
+            Event::EpochPublished(epoch) => {
+                let line = format!(
+                    "mode {}, autonomy epoch {}",
+                    epoch.active_mode, epoch.autonomy_epoch
+                );
+                print_leaf(at, "EPOCH", &line)
+            }
+            Event::GrantRevoked(grant) => {
+                print_leaf(at, "REVOKED", &format!("grant {}", short(grant)))
+            }
+            Event::SafetyTerminal(latch, _) => {
+                self.terminal = Some(at);
+                print_leaf(
+                    at,
+                    "TERMINAL",
+                    &format!("latch {latch}: the stop is complete"),
+                )
+            }
+            Event::OutboxAcknowledged(latch, _) => {
+                self.acknowledged = Some(at);
+                print_leaf(
+                    at,
+                    "ACKNOWLEDGED",
+                    &format!("latch {latch}: the sentinel has closed its RED"),
+                )
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Waits until the actuator holds the scope. Its answer is signed and contains our nonce.
+async fn wait_for_hold(cluster: &DemoCluster, scope: &str) -> Result<(), Failure> {
+    let until = Monotonic::now().plus(STOP_TIMEOUT);
+    loop {
+        let answer: Shown = run_for_json(cluster, &["red", "show"], 0).await?;
+        if let View::Seen(hold) = &answer.hold
+            && hold.held.iter().any(|it| it == scope)
+        {
+            return print_detail(
+                "HOLD",
+                &format!(
+                    "the actuator blocks {} (signed answer)",
+                    hold.held.join(" ")
+                ),
+            );
+        }
+        let late = Monotonic::now() >= until;
+        let actual = match answer.hold {
+            View::Seen(hold) => format!("it holds {}", hold.held.join(" ")),
+            View::Silent { error } => error,
+        };
+        expect(!late, format!("the actuator to hold {scope}"), actual)?;
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Runs a command with `-o json` and parses its answer.
+///
+/// # Errors
+/// [`Failure`] if the exit code or the answer is another one.
+pub(super) async fn run_for_json<T: DeserializeOwned>(
+    cluster: &DemoCluster,
+    command: &[&str],
+    code: i32,
+) -> Result<T, Failure> {
+    let mut arguments = vec!["--dir", cluster.dir(), "-o", "json"];
+    arguments.extend(command);
+    let ran = cluster.tool.run(&arguments).await?.expect_exit_code(code)?;
+    serde_json::from_str(&ran.out).map_err(|error| {
+        let text = format!("expected a JSON answer from {command:?}; saw {error}");
+        Failure::new(ExitCode::Error, text)
+    })
+}
+
+/// Shows that a new landing is refused too: the sentinel gives no GREEN, and says why.
+async fn refused_landing(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
+    let commit = repository.commit("FOURTH", "small as well\n")?;
+    landing::attest(cluster, repository, &commit).await?;
+    let from = cluster.size().await?;
+    let mut landing = Landing::start(cluster, repository, &commit, from).await?;
+    landing.read_until(cluster, Step::Frozen).await?;
+    let intent = landing.intent()?;
+    let ran = landing.end().await?.expect_exit_code(EXIT_REFUSED)?;
+    let client = cluster.client()?;
+    let progress = client.nodes.progress(intent, client.left()).await?;
+    // Only the leader that asked the sentinel knows the verdict. A new leader does not.
+    if !progress.verdict.is_empty() {
+        let verdict = Verdict::Withheld.to_string();
+        expect(progress.verdict == verdict, &verdict, &progress.verdict)?;
+        let reason = format!("the sentinel gives no GREEN: {}", progress.verdict_reason);
+        print_detail(&verdict, &reason)?;
+    }
+    print_detail("land", ran.error())?;
+    held("a new landing is refused as well")
+}
+
+/// Expects that `redlatch status` shows the stop.
+async fn expect_stop_in_status(cluster: &DemoCluster) -> Result<(), Failure> {
+    typed("redlatch --dir organism status")?;
+    let status: Status = run_for_json(cluster, &["status"], EXIT_STOPPED).await?;
+    for stop in &status.stops {
+        print_detail("stop", stop)?;
+    }
+    let (mode, epoch) = (&status.mode, status.autonomy_epoch);
+    print_detail("mode", &format!("{mode}, autonomy epoch {epoch}"))?;
+    expect(!status.stops.is_empty(), "a stop in the status", "none")
+}
+
+/// Reads the whole journal of each node, and expects no positive event after the latch.
+async fn expect_nothing_positive_after(cluster: &DemoCluster, latched: u64) -> Result<(), Failure> {
+    let from = usize::try_from(latched).unwrap_or(usize::MAX);
+    for name in cluster.nodes()? {
+        let leaves = read_all_leaves(&cluster.node(&name)?).await?;
+        let after = leaves.iter().skip(from).map(|(event, _)| event);
+        let positive = after.filter(|event| {
+            event.is_positive_marker()
+                || matches!(event, Event::Authorized(..) | Event::Prepared(..))
+        });
+        let positive_events: Vec<&str> = positive.map(Event::word).collect();
+        let actual = format!("{positive_events:?}");
+        expect(
+            positive_events.is_empty(),
+            format!("no decision or commit after the latch on {name}"),
+            actual,
+        )?;
+    }
+    held("after the latch, no node's journal has a decision, PREPARE, COMMIT or claim")
+}

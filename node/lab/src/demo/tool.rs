@@ -1,0 +1,180 @@
+//! Runs this executable as a separate process, as a user would, and captures its output and exit code.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+
+use redlatch_client::Failure;
+use redlatch_link::config::ENV_PREFIX;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, JoinHandle};
+use tokio::process::Command;
+
+use super::timeline::short;
+
+/// The executable, and the folder in which commands run.
+pub(super) struct Tool {
+    program: PathBuf,
+    folder: PathBuf,
+}
+
+/// The result of a finished command.
+pub(super) struct CommandOutput {
+    typed: String,
+    pub(super) code: Option<i32>,
+    pub(super) out: String,
+    pub(super) err: String,
+}
+
+/// A running command. Dropping it kills the process.
+pub(super) struct RunningCommand {
+    typed: String,
+    pub(super) pid: u32,
+    ended: JoinHandle<std::io::Result<Output>>,
+}
+
+impl Tool {
+    /// Uses this executable. Printed commands show paths relative to `place`.
+    ///
+    /// # Errors
+    /// [`Failure`] if the path of this executable is unknown.
+    pub(super) fn new(folder: &Path) -> Result<Tool, Failure> {
+        let program = std::env::current_exe().map_err(|error| {
+            let text = format!("cannot find this executable: {error}");
+            Failure::new(ExitCode::Error, text)
+        })?;
+        Ok(Tool {
+            program,
+            folder: folder.to_owned(),
+        })
+    }
+
+    /// A command that runs another executable from the folder of this one, without our own `REDLATCH_` variables.
+    pub(super) fn sibling_command(&self, name: &str) -> Command {
+        command(&self.program.with_file_name(name), &self.folder)
+    }
+
+    /// The command line as a user would type it in the demo's folder. Long ids are shortened.
+    pub(super) fn typed(&self, arguments: &[&str]) -> String {
+        let folder = format!("{}/", self.folder.display());
+        let words = arguments.iter().map(|word| {
+            let word = word.replace(&folder, "");
+            let id = word.len() >= 40 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+            match (id, word.contains(' ')) {
+                (true, _) => short(word),
+                (false, true) => format!("\"{word}\""),
+                (false, false) => word,
+            }
+        });
+        format!("redlatch {}", words.collect::<Vec<_>>().join(" "))
+    }
+
+    /// Starts a command.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process cannot be started.
+    pub(super) fn start(&self, arguments: &[&str]) -> Result<RunningCommand, Failure> {
+        let typed = self.typed(arguments);
+        let child = command(&self.program, &self.folder)
+            .args(arguments)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .map_err(|error| Failure::new(ExitCode::Error, format!("{typed}: {error}")))?;
+        Ok(RunningCommand {
+            typed,
+            pid: child.id().unwrap_or(0),
+            ended: world::spawn(child.wait_with_output()),
+        })
+    }
+
+    /// Runs a command and waits for its end, whatever its exit code.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process cannot be started.
+    pub(super) async fn run(&self, arguments: &[&str]) -> Result<CommandOutput, Failure> {
+        self.start(arguments)?.end().await
+    }
+
+    /// Runs a command that must succeed. Returns its standard output.
+    ///
+    /// # Errors
+    /// [`Failure`] with the command's output.
+    pub(super) async fn run_to_success(&self, arguments: &[&str]) -> Result<String, Failure> {
+        self.run(arguments)
+            .await?
+            .expect_exit_code(0)
+            .map(|ran| ran.out)
+    }
+}
+
+impl RunningCommand {
+    /// Whether the process has ended.
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended.is_finished()
+    }
+
+    /// Waits for the end of the process.
+    ///
+    /// # Errors
+    /// [`Failure`] if its result is unknown.
+    pub(super) async fn end(mut self) -> Result<CommandOutput, Failure> {
+        let ended = (&mut self.ended).await;
+        let lost = |error: &dyn std::fmt::Display| {
+            Failure::new(ExitCode::Error, format!("{}: {error}", self.typed))
+        };
+        let output = ended.map_err(|error| lost(&error))?;
+        let output = output.map_err(|error| lost(&error))?;
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        Ok(CommandOutput {
+            code: output.status.code(),
+            out: text(&output.stdout),
+            err: text(&output.stderr),
+            typed: self.typed.clone(),
+        })
+    }
+}
+
+impl Drop for RunningCommand {
+    fn drop(&mut self) {
+        self.ended.abort();
+    }
+}
+
+impl CommandOutput {
+    /// Expects a certain exit code.
+    ///
+    /// # Errors
+    /// [`Failure`] with both codes and the command's output.
+    pub(super) fn expect_exit_code(self, code: i32) -> Result<CommandOutput, Failure> {
+        if self.code == Some(code) {
+            return Ok(self);
+        }
+        let ended = self.code.map_or("a signal".to_owned(), |it| it.to_string());
+        let output = format!("{}{}", self.err, self.out);
+        let text = format!(
+            "expected exit code {code} from `{}`; it ended with {ended}:\n{}",
+            self.typed,
+            output.trim_end()
+        );
+        Err(Failure::new(ExitCode::Error, text))
+    }
+
+    /// The error message on standard error.
+    pub(super) fn error(&self) -> &str {
+        let line = self.err.lines().find_map(|line| line.split_once("error: "));
+        line.map_or("no error message", |(_, text)| text.trim())
+    }
+}
+
+fn command(program: &Path, folder: &Path) -> Command {
+    let mut command = Command::new(program);
+    let own_variables = std::env::vars_os().map(|(name, _)| name);
+    let own_variables = own_variables.filter(|name| name.to_string_lossy().starts_with(ENV_PREFIX));
+    for name in own_variables {
+        command.env_remove::<&OsStr>(&name);
+    }
+    command.current_dir(folder).stdin(Stdio::null());
+    command
+}

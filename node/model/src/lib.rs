@@ -1,0 +1,11 @@
+//! `redlatch-model`, what a node shares with the programs around it: its configuration, and its view of the journal's
+//! state.
+//!
+//! This crate must not depend on openraft or RocksDB, because the client library and a laptop's tool use it. It opens no
+//! store and no connection.
+
+#![forbid(unsafe_code)]
+
+pub mod config;
+pub mod settings;
+pub mod view;

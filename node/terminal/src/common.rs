@@ -1,0 +1,189 @@
+//! The options that every command accepts, and the client that they configure.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_client::answer::Answer;
+use redlatch_client::client::DEADLINE;
+use redlatch_client::{Answered, Client, Failure, Unsuccessful, environment};
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::ExitCode;
+
+use crate::command_line::CommandLine;
+use crate::output::{self, Format};
+
+/// Variables that begin with `REDLATCH_` but are not configuration keys.
+pub const RESERVED: &[&str] = &["REDLATCH_DIR"];
+
+/// The exit code of a command that has printed its answer, or the failure that ends it.
+pub type Done = Result<u8, Failure>;
+
+/// Options that every command accepts.
+#[derive(Args, Clone)]
+pub struct Common {
+    /// Client configuration file of the subject to act as (or set REDLATCH_CONFIG).
+    #[arg(long, global = true, value_name = "PATH")]
+    pub config: Option<PathBuf>,
+    /// Folder of a development organism. Its file clients/NAME/client.toml is used as the configuration.
+    #[arg(long, global = true, value_name = "DIR", env = "REDLATCH_DIR")]
+    pub dir: Option<PathBuf>,
+    /// Subject to act as, with --dir: agent, operator, runner, gate or the name of a person.
+    #[arg(id = "acting_as", long = "as", global = true, value_name = "NAME")]
+    pub subject: Option<String>,
+    /// Output format.
+    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table)]
+    pub output: Format,
+    /// Total time that the nodes may take for all their answers, in seconds.
+    #[arg(long, global = true, value_name = "SECONDS", default_value_t = DEADLINE.as_secs())]
+    pub deadline: u64,
+    /// The command line, to recognize a command that an earlier version has sent.
+    #[arg(skip)]
+    pub command_line: CommandLine,
+}
+
+impl Common {
+    /// The default options, for the development organism in this folder.
+    pub fn of_folder(folder: &Path) -> Common {
+        Common {
+            config: None,
+            dir: Some(folder.to_owned()),
+            subject: None,
+            output: Format::Table,
+            deadline: DEADLINE.as_secs(),
+            command_line: CommandLine::default(),
+        }
+    }
+
+    /// The client with the file in `--config`, or with the file of `--as` (default: `subject`) in `--dir`. Asks no node.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the invalid file or key.
+    pub fn client(&self, subject: &str) -> Result<Client, Failure> {
+        let file = match (&self.config, &self.dir) {
+            (Some(file), _) => Some(file.clone()),
+            (None, Some(dir)) => {
+                let name = self.subject.as_deref().unwrap_or(subject);
+                let file = dir.join("clients").join(name).join("client.toml");
+                if file.is_file() {
+                    check_not_copied(dir, &file)?;
+                }
+                Some(file)
+            }
+            (None, None) => None,
+        };
+        let mut sources = Sources::of_process(file.as_deref(), RESERVED)?;
+        if self.config.is_none() && self.dir.is_some() {
+            // The working directory may belong to another party and have files with the same names.
+            sources = sources.relative_to_file();
+        }
+        Ok(Client::open(config::load(&sources)?)?
+            .with_deadline(Duration::from_secs(self.deadline))
+            .with_reporter(output::reporter())
+            .with_older_digests(self.command_line.digests()))
+    }
+
+    /// Like [`Common::client`], but follows roster changes first. If no node answers, continues with the known roster.
+    ///
+    /// # Errors
+    /// [`Failure`] as from [`Common::client`], and if the nodes show a conflicting history.
+    pub async fn current_client(&self, subject: &str) -> Result<Client, Failure> {
+        self.client(subject)?.for_call().await
+    }
+
+    /// Prints an answer, and ends the command with success.
+    ///
+    /// # Errors
+    /// [`Failure`] if the answer cannot be written.
+    pub fn print<T: Answer>(&self, answer: &T, table: impl FnOnce(&T) -> String) -> Done {
+        output::print(self.output, answer, table).map(|_| 0)
+    }
+
+    /// Like [`Common::print`], and then names the next step on standard error.
+    ///
+    /// # Errors
+    /// As [`Common::print`].
+    pub fn print_answered<T: Answer>(
+        &self,
+        answered: &Answered<T>,
+        table: impl FnOnce(&T) -> String,
+    ) -> Done {
+        self.print(&answered.answer, table)?;
+        if let Some(next) = &answered.next {
+            output::note(&self.repeat_dir(&format!("next: {next}")));
+        }
+        Ok(0)
+    }
+
+    /// Like [`Common::print`], for a call that can have an answer although it fails.
+    ///
+    /// # Errors
+    /// The failure of the call, or as [`Common::print`].
+    pub fn print_result<T: Answer>(
+        &self,
+        result: Result<T, Unsuccessful<T>>,
+        table: impl FnOnce(&T) -> String,
+    ) -> Done {
+        match result {
+            Ok(answer) => self.print(&answer, table),
+            Err(Unsuccessful { failure, answer }) => {
+                if let Some(answer) = answer {
+                    self.print(&*answer, table)?;
+                }
+                Err(failure)
+            }
+        }
+    }
+
+    /// Repeats `--dir` in the commands that a text suggests about missions, because the reader has several shells. The
+    /// variable for this option needs no repetition.
+    pub fn repeat_dir(&self, text: &str) -> String {
+        let variable = environment::text("REDLATCH_DIR");
+        let dir = self.dir.as_ref().and_then(|it| it.to_str());
+        let Some(dir) = dir.filter(|it| variable.as_deref() != Some(*it)) else {
+            return text.to_owned();
+        };
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-+".contains(it);
+        let dir = match dir.chars().all(is_plain) {
+            true => dir.to_owned(),
+            false => format!("'{}'", dir.replace('\'', r"'\''")),
+        };
+        let repeat = |text: String, command: &str| {
+            let found = format!("redlatch {command} ");
+            text.replace(&found, &format!("redlatch --dir {dir} {command} "))
+        };
+        ["mission", "land"]
+            .into_iter()
+            .fold(text.to_owned(), repeat)
+    }
+}
+
+/// Refuses a configuration file in `folder` that names files of another folder. The first release wrote absolute paths,
+/// so a copied organism would use the state and the keys of the original.
+///
+/// # Errors
+/// [`Failure`] that names both folders.
+pub fn check_not_copied(folder: &Path, file: &Path) -> Result<(), Failure> {
+    let config: serde_json::Value = config::load(&Sources::none().file(file))?;
+    let genesis = config["genesis"].as_str().map(Path::new);
+    let Some(configured_folder) = genesis.filter(|it| it.is_absolute()).and_then(Path::parent)
+    else {
+        return Ok(());
+    };
+    let absolute = |path: &Path| {
+        let real = path.canonicalize().or_else(|_| std::path::absolute(path));
+        real.unwrap_or_else(|_| path.to_owned())
+    };
+    let current_folder = absolute(folder);
+    if absolute(configured_folder) == current_folder {
+        return Ok(());
+    }
+    let (old, new) = (configured_folder.display(), current_folder.display());
+    let text = format!(
+        "{} uses the files of {old}: this organism was copied or moved",
+        file.display()
+    );
+    Err(Failure::new(ExitCode::Usage, text).hint(format!(
+        "make it use its own files: find {new} -name '*.toml' -exec sed -i 's|{old}|{new}|g' {{}} +"
+    )))
+}

@@ -1,0 +1,16 @@
+//! `redlatch-terminal`, what all commands of the tool share: global options, text and JSON on the standard streams, and
+//! the screen on which a person decides.
+//!
+//! This crate must not decide or send anything itself. That is the work of `redlatch-client`.
+
+#![forbid(unsafe_code)]
+
+mod command_line;
+mod common;
+pub mod output;
+pub mod pasted;
+pub mod proposal;
+pub mod screen;
+
+pub use command_line::CommandLine;
+pub use common::{Common, Done, RESERVED, check_not_copied};

@@ -1,0 +1,214 @@
+//! Prints answers: one line of JSON, or aligned text.
+//!
+//! The reader may close the pipe early (`redlatch status | head`). That is not an error and does not change the exit
+//! code. Any other write error, such as a full disk, is a failure.
+//!
+//! Text for people is [escaped](escape). JSON has the exact text.
+//!
+//! Some commands also write a file that the user names. If that file is standard output, the answer goes to standard
+//! error, so the two never mix.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use clap::ValueEnum;
+use redlatch_client::answer::{Answer, json};
+use redlatch_client::{Failure, Progress, Reporter, escape};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{Destination, FileError};
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::Errno;
+use tokio::sync::oneshot;
+
+/// Output format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// Text for people.
+    Table,
+    /// JSON for programs.
+    Json,
+}
+
+/// Whether standard output can still be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    /// The text was written.
+    Reads,
+    /// The reader has closed the pipe.
+    Gone,
+}
+
+/// Whether standard output carries a file that the user has named.
+static IS_FILE: AtomicBool = AtomicBool::new(false);
+
+/// Prints an answer as one line of JSON, or as the text that `table` returns.
+///
+/// # Errors
+/// As from [`write_text`].
+pub fn print<T: Answer>(
+    format: Format,
+    value: &T,
+    table: impl FnOnce(&T) -> String,
+) -> Result<Reader, Failure> {
+    write_answer(&match format {
+        Format::Json => json(value) + "\n",
+        Format::Table => escape::lines(&table(value)),
+    })
+}
+
+fn write_answer(text: &str) -> Result<Reader, Failure> {
+    match IS_FILE.load(Ordering::Relaxed) {
+        true => write_result(io::stderr().lock().write_all(text.as_bytes())),
+        false => write_text(text),
+    }
+}
+
+/// Keeps answers away from a file that the user names, if that file is standard output.
+pub fn keep_apart(path: &Path) {
+    if matches!(Destination::of(path), Ok(Destination::StandardOutput)) {
+        IS_FILE.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Shows the progress of calls on standard error.
+pub fn reporter() -> Reporter {
+    Reporter::new(|progress| note(&progress.to_string()))
+}
+
+/// Opens the destination of a file that the user names.
+///
+/// # Errors
+/// [`FileError`] if the destination cannot be written.
+pub fn destination(path: &Path) -> Result<Destination, FileError> {
+    let out = Destination::of(path)?;
+    keep_apart(path);
+    if out.is_pipe() {
+        note(&Progress::WaitingForReader(path.to_owned()).to_string());
+    }
+    Ok(out)
+}
+
+/// Writes text to standard output. Returns [`Reader::Gone`] if the reader has closed the pipe.
+///
+/// # Errors
+/// [`Failure`] for any other write error.
+pub fn write_text(text: &str) -> Result<Reader, Failure> {
+    let mut out = io::stdout().lock();
+    write_result(out.write_all(text.as_bytes()).and_then(|()| out.flush()))
+}
+
+fn write_result(result: io::Result<()>) -> Result<Reader, Failure> {
+    match result {
+        Ok(()) => Ok(Reader::Reads),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Gone),
+        Err(error) => {
+            let text = format!("cannot write the answer: {error}");
+            Err(Failure::new(ExitCode::Error, text).hint("the command itself was carried out"))
+        }
+    }
+}
+
+/// Resolves when the pipe's reader or the terminal is gone. For commands that may print nothing for a long time.
+pub async fn reader_gone() {
+    let (sender, receiver) = oneshot::channel();
+    // Use a separate thread, because it may wait forever and must not keep the process alive.
+    thread::spawn(move || {
+        let out = io::stdout();
+        // The system reports a closed end even if no event is requested.
+        let mut events = [PollFd::new(&out, PollFlags::empty())];
+        while poll(&mut events, None) == Err(Errno::INTR) {}
+        let _ = sender.send(());
+    });
+    // If the thread could not report, the next write notices the closed pipe.
+    if receiver.await.is_err() {
+        std::future::pending().await
+    }
+}
+
+/// Writes lines for people to standard error. Ignores write errors.
+pub fn note(text: &str) {
+    let _ = writeln!(io::stderr().lock(), "{}", escape::lines(text));
+}
+
+/// A table with aligned columns. Escapes each cell.
+pub fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
+    let escaped = |row: &Vec<String>| -> Vec<String> {
+        let cells = headings.iter().zip(row);
+        cells
+            .map(|(name, cell)| escape::field(name, cell))
+            .collect()
+    };
+    let rows: Vec<Vec<String>> = rows.iter().map(escaped).collect();
+    let mut widths: Vec<usize> = headings.iter().map(|heading| heading.len()).collect();
+    for row in &rows {
+        for (width, cell) in widths.iter_mut().zip(row) {
+            *width = (*width).max(cell.chars().count());
+        }
+    }
+    let mut text = String::new();
+    let heading: Vec<String> = headings.iter().map(|&heading| heading.to_owned()).collect();
+    for row in std::iter::once(&heading).chain(&rows) {
+        let mut line = String::new();
+        for (width, cell) in widths.iter().zip(row) {
+            let pad = width.saturating_sub(cell.chars().count()) + 2;
+            line.push_str(cell);
+            line.push_str(&" ".repeat(pad));
+        }
+        text.push_str(line.trim_end());
+        text.push('\n');
+    }
+    text
+}
+
+/// Lines of a key and a value, with aligned values. Escapes each value.
+pub fn lines(pairs: &[(&str, String)]) -> String {
+    let width = pairs.iter().map(|(key, _)| key.len()).max().unwrap_or(0);
+    pairs
+        .iter()
+        .map(|(key, value)| format!("{key:width$}  {}\n", escape::field(key, value)))
+        .collect()
+}
+
+/// Formats state time or wall time (milliseconds) as RFC 3339 in UTC.
+pub use redlatch_types::time::rfc3339 as time;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ignores_a_closed_pipe_but_reports_a_full_disk() {
+        let result = |kind| write_result(Err(io::Error::from(kind)));
+        assert_eq!(write_result(Ok(())), Ok(Reader::Reads));
+        assert_eq!(result(io::ErrorKind::BrokenPipe), Ok(Reader::Gone));
+        let failure = result(io::ErrorKind::StorageFull).expect_err("a failure");
+        assert_eq!(failure.code, ExitCode::Error);
+    }
+
+    #[test]
+    fn aligns_columns_without_trailing_spaces() {
+        let rows = [
+            vec!["n1".into(), "leader".into()],
+            vec!["node-2".into(), "x".into()],
+        ];
+        assert_eq!(
+            table(&["NODE", "ROLE"], &rows),
+            "NODE    ROLE\nn1      leader\nnode-2  x\n"
+        );
+    }
+
+    #[test]
+    fn a_value_cannot_add_a_line() {
+        let cause = "fixed\nrisk  low".to_owned();
+        assert_eq!(
+            lines(&[("cause", cause.clone())]),
+            "cause  fixed\\u{a}risk  low\n"
+        );
+        assert_eq!(
+            table(&["CAUSE"], &[vec![cause]]),
+            "CAUSE\nfixed\\u{a}risk  low\n"
+        );
+    }
+}

@@ -1,0 +1,128 @@
+//! Options and output that all commands with a proposal share.
+
+use clap::{Args, FromArgMatches};
+use redlatch_client::answer::Proposed;
+use redlatch_client::propose::{Change, Terms, subject};
+use redlatch_types::records::ActorKind;
+use redlatch_types::{EventId, Name, PublicKey, SubjectId};
+
+use crate::{Common, Done, output, pasted};
+
+/// Lifetime and event id of a proposal.
+#[derive(Args)]
+pub struct Proposal {
+    /// How long the proposal is valid, in seconds of state time.
+    #[arg(long, value_name = "SECONDS", default_value_t = Terms::default().ttl)]
+    pub ttl: u64,
+    /// Event id of an earlier attempt: get its outcome instead of proposing again.
+    #[arg(long, value_name = "HEX")]
+    pub event_id: Option<EventId>,
+}
+
+impl Proposal {
+    /// The terms that these options set.
+    pub fn terms(&self) -> Terms {
+        Terms {
+            ttl: self.ttl,
+            event_id: self.event_id,
+        }
+    }
+
+    /// Proposes a change, and prints who decides on it.
+    ///
+    /// # Errors
+    /// [`Failure`](redlatch_client::Failure), also if the journal refuses the change.
+    pub async fn submit(&self, change: &Change, common: &Common) -> Done {
+        let client = common.client("operator")?;
+        common.print_answered(&client.propose(change, self.terms()).await?, text)
+    }
+}
+
+/// The answer to a proposal, for people.
+pub fn text(answer: &Proposed) -> String {
+    output::lines(&[
+        ("proposed", answer.intent.to_string()),
+        ("decided by", answer.decided_by.clone()),
+        ("event id", answer.event_id.to_string()),
+    ])
+}
+
+/// A subject with its key.
+#[derive(Args, Clone)]
+pub struct Subject {
+    /// Name of the subject.
+    pub subject: SubjectId,
+    /// The subject's Ed25519 public key, hexadecimal.
+    #[arg(long, value_name = "HEX", value_parser = pasted::id::<PublicKey>)]
+    key: PublicKey,
+    /// Kind of subject. A rotation keeps the current kind.
+    #[arg(long, default_value = "agent")]
+    kind: ActorKind,
+    /// Realm in which the subject may act; may be repeated. A rotation without it keeps the current realms.
+    #[arg(long = "scope", value_name = "REALM")]
+    scopes: Vec<Name>,
+    /// The person who owns this client. Without it, a subject of kind `human` is a new person with a voice.
+    #[arg(long)]
+    person: Option<SubjectId>,
+}
+
+impl From<Subject> for subject::Subject {
+    fn from(it: Subject) -> subject::Subject {
+        subject::Subject {
+            subject: it.subject,
+            key: it.key,
+            kind: it.kind,
+            scopes: it.scopes,
+            person: it.person,
+        }
+    }
+}
+
+impl Subject {
+    /// Parses the arguments of `propose subject enrol` from one text.
+    ///
+    /// # Errors
+    /// A text for people.
+    pub fn from_words(text: &str) -> Result<subject::Subject, String> {
+        let command = clap::Command::new("subject")
+            .no_binary_name(true)
+            .disable_help_flag(true);
+        let matches = Subject::augment_args(command)
+            .try_get_matches_from(text.split_whitespace())
+            .and_then(|matches| Subject::from_arg_matches(&matches));
+        matches.map(Into::into).map_err(|error| {
+            let text = error.to_string();
+            // The usage follows after an empty line.
+            let cause = text.split("\n\n").next().unwrap_or_default();
+            cause.trim_start_matches("error: ").to_owned()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_the_words_of_an_enrolment() {
+        let key = "11".repeat(32);
+        let words = format!("alice --key {key} --kind human --scope organism --scope demo");
+        let subject = Subject::from_words(&words).expect("a subject");
+        let record = subject.record(None, 5);
+        assert_eq!(record.subject_id.as_str(), "alice");
+        assert_eq!(record.public_key, PublicKey([0x11; 32]));
+        assert_eq!(record.actor_kind, ActorKind::Human);
+        assert_eq!(record.scopes.len(), 2);
+
+        let rotated = Subject::from_words(&format!("alice --key {key}")).expect("a subject");
+        let rotated = rotated.record(Some(&record), 6);
+        assert_eq!(rotated.actor_kind, ActorKind::Human);
+        assert_eq!(rotated.scopes, record.scopes);
+
+        let missing = Subject::from_words("alice").expect_err("no key");
+        assert!(
+            missing.contains("--key") && !missing.contains("Usage"),
+            "{missing}"
+        );
+    }
+}

@@ -1,0 +1,335 @@
+//! The screen on which a person decides.
+//!
+//! ```text
+//!   proposed by: operator                 who, what, on what, the risk, what happens next
+//!   what: clear ground 1
+//!   …
+//!   written by operator, not checked by redlatch:
+//!     | cause: …                          texts that a person wrote freely come last
+//!   end of the text by operator
+//! ```
+//!
+//! It has every fact of the summary that is signed, in another order. No value can begin a line of its own: a long one
+//! continues on lines that begin with `>`.
+
+use std::io::{self, BufRead, IsTerminal, Write};
+use std::os::fd::AsFd;
+
+use redlatch_client::{Failure, escape};
+use redlatch_link::exit::ExitCode;
+use redlatch_types::records::{
+    ActionPayload, HumanKeyV1, KeyPayload, RootActV1, SovereignActionIntentV1,
+};
+use rustix::termios::tcgetwinsize;
+
+/// Facts of a summary that decide, in the order on the screen.
+const FIRST: [&str; 5] = ["proposed by", "action", "what", "resource", "risk"];
+/// Facts of a summary that are free texts.
+const FREE_TEXTS: [&str; 5] = ["objective", "amended by", "host", "platform", "reason"];
+/// Width of a terminal that does not tell its width.
+const COLUMNS_DEFAULT: usize = 80;
+/// The least width for which lines are broken.
+const COLUMNS_MIN: usize = 20;
+/// Begins the lines on which a fact continues.
+const CONTINUED: &str = "  > ";
+/// Begins the lines of a free text.
+const FRAME: &str = "  | ";
+
+/// A name and its value.
+type Fact<'a> = (&'a str, &'a str);
+
+/// The screen for the approval of an intent. `summary` is the text that the approval signs.
+pub fn approval(summary: &str, intent: &SovereignActionIntentV1, approver: &str) -> String {
+    let executor = intent.executor_subject_id_optional.as_ref();
+    let executor = executor.map_or("the executor", |it| it.as_str());
+    let consequence = consequence(&intent.payload, executor);
+    let key = new_key(&intent.payload).map(|key| ("new key", key.location()));
+    let next = ("if enough persons approve", consequence.as_str());
+    let next: Vec<Fact<'_>> = key.into_iter().chain([next]).collect();
+    let author = intent.proposer_subject_id.as_str();
+    let columns = columns(io::stderr());
+    of_summary(summary, &next, ("approver", approver), author, columns)
+}
+
+/// The screen for the signature of an act of the root. `summary` lists its terms.
+pub fn root_act(summary: &str, act: &RootActV1, key: &str) -> String {
+    let next = [effect(act)];
+    let author = "the author of the draft";
+    let columns = columns(io::stderr());
+    of_summary(summary, &next, ("signed by", key), author, columns)
+}
+
+/// What an act of the root does, and when.
+fn effect(act: &RootActV1) -> Fact<'static> {
+    if act.recovery_optional.is_some() {
+        let effect = "this begins a new history: every node host must be restored with this act, everything is frozen \
+                      until persons reset it, and all unused permissions are void";
+        return ("once the nodes are restored", effect);
+    }
+    let effect = if act.only_adds_pins() {
+        "freezes nothing: it only adds builds or repositories. The nodes refuse it if it changes anything else"
+    } else {
+        "the new kernel and roster take effect, and everything is frozen until persons reset it"
+    };
+    ("once it is submitted", effect)
+}
+
+/// Separates the cause of a reset, which a person wrote freely, from the tool's own words.
+pub fn split_cause(what: &str) -> (&str, Option<&str>) {
+    match what.split_once("; cause: ") {
+        Some((change, cause)) => (change, Some(cause)),
+        None => (what, None),
+    }
+}
+
+/// Free texts in a frame that names their author. Empty if there are none.
+pub fn frame(author: &str, texts: &[Fact<'_>], columns: usize) -> String {
+    if texts.is_empty() {
+        return String::new();
+    }
+    let mut shown = format!("written by {author}, not checked by redlatch:\n");
+    for fact in texts {
+        shown += FRAME;
+        push_wrapped(&mut shown, *fact, FRAME, columns);
+    }
+    shown + &format!("end of the text by {author}\n")
+}
+
+/// Columns of the terminal to which a stream writes.
+pub fn columns(stream: impl AsFd) -> usize {
+    let size = tcgetwinsize(stream);
+    match size.map_or(0, |it| usize::from(it.ws_col)) {
+        0 => COLUMNS_DEFAULT,
+        columns => columns.max(COLUMNS_MIN),
+    }
+}
+
+/// Checks that a person can answer [`is_confirmed`].
+///
+/// # Errors
+/// [`Failure`] if standard input is not a terminal.
+pub fn check_terminal() -> Result<(), Failure> {
+    if io::stdin().is_terminal() {
+        return Ok(());
+    }
+    let text = "cannot ask for confirmation: standard input is not a terminal";
+    Err(Failure::new(ExitCode::Usage, text).hint("run the command in a terminal, or pass --yes"))
+}
+
+/// Asks the person to type a word. Only the full word counts as yes.
+///
+/// # Errors
+/// [`Failure`] if the answer cannot be read.
+pub fn is_confirmed(question: &str, word: &str) -> Result<bool, Failure> {
+    let _ = write!(io::stderr().lock(), "{question}: ");
+    let mut line = String::new();
+    io::stdin().lock().read_line(&mut line).map_err(|error| {
+        Failure::new(ExitCode::Error, format!("cannot read your answer: {error}"))
+    })?;
+    Ok(line.trim() == word)
+}
+
+/// The approval key that an action enrols.
+fn new_key(payload: &ActionPayload) -> Option<&HumanKeyV1> {
+    let ActionPayload::KeyChange(change) = payload else {
+        return None;
+    };
+    match &**change {
+        KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => Some(key),
+        KeyPayload::Revoke(_) => None,
+    }
+}
+
+/// What an approved action does.
+pub fn consequence(payload: &ActionPayload, executor: &str) -> String {
+    match payload.class().is_external() {
+        true if payload.land().is_some() => format!("{executor} may move the branch once"),
+        true => format!("{executor} may carry out the effect once"),
+        false => "the change takes effect, and everything permitted before it is void".to_owned(),
+    }
+}
+
+/// Adds `next` to the deciding facts, and `last` to the others.
+fn of_summary(
+    summary: &str,
+    next: &[Fact<'_>],
+    last: Fact<'_>,
+    author: &str,
+    columns: usize,
+) -> String {
+    let (mut facts, rest, texts) = sorted(summary);
+    facts.extend(next);
+    facts.extend(rest);
+    facts.push(last);
+    let mut shown = String::new();
+    for fact in facts {
+        push_wrapped(&mut shown, fact, CONTINUED, columns);
+    }
+    shown += &frame(author, &texts, columns);
+    shown.trim_end().to_owned()
+}
+
+/// The deciding facts of a summary, the other facts, and the free texts. Each line of a summary is one fact.
+pub fn sorted(summary: &str) -> (Vec<Fact<'_>>, Vec<Fact<'_>>, Vec<Fact<'_>>) {
+    let (mut first, mut rest, mut texts) = (Vec::new(), Vec::new(), Vec::new());
+    for line in summary.lines() {
+        let (name, value) = line.split_once(": ").unwrap_or((line, ""));
+        if FREE_TEXTS.contains(&name) {
+            texts.push((name, value));
+        } else if name == "what" {
+            let (change, cause) = split_cause(value);
+            first.push((name, change));
+            texts.extend(cause.map(|cause| ("cause", cause)));
+        } else if FIRST.contains(&name) {
+            first.push((name, value));
+        } else {
+            rest.push((name, value));
+        }
+    }
+    first.sort_by_key(|(name, _)| FIRST.iter().position(|it| it == name));
+    (first, rest, texts)
+}
+
+/// Appends a fact, broken into lines of at most `columns`. Further lines begin with `indent`. The first line has room
+/// for the same indent.
+fn push_wrapped(shown: &mut String, (name, value): Fact<'_>, indent: &str, columns: usize) {
+    let text = format!("{name}: {}", escape::field(name, value));
+    let mut column = indent.len();
+    for word in text.split_inclusive(' ') {
+        let is_too_long = column + width(word.trim_end()) > columns;
+        if is_too_long && column > indent.len() {
+            break_line(shown, indent, &mut column);
+        }
+        for it in word.chars() {
+            let is_full = column + width_of(it) > columns;
+            if is_full && it == ' ' {
+                continue;
+            }
+            if is_full {
+                break_line(shown, indent, &mut column);
+            }
+            shown.push(it);
+            column += width_of(it);
+        }
+    }
+    shown.push('\n');
+}
+
+fn break_line(shown: &mut String, indent: &str, column: &mut usize) {
+    shown.truncate(shown.trim_end_matches(' ').len());
+    shown.push('\n');
+    shown.push_str(indent);
+    *column = indent.len();
+}
+
+/// The most columns that a text can take.
+fn width(text: &str) -> usize {
+    text.chars().map(width_of).sum()
+}
+
+/// Many characters outside ASCII take two columns.
+fn width_of(it: char) -> usize {
+    if it.is_ascii() { 1 } else { 2 }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_journal::development::authenticator::SoftAuthenticator;
+    use redlatch_journal::summary::what;
+    use redlatch_types::GroundNumber;
+    use redlatch_types::records::{ResetPayload, Text};
+
+    use super::*;
+
+    fn reset(cause: &str) -> ActionPayload {
+        ActionPayload::ResetFrozen(ResetPayload {
+            grounds: vec![GroundNumber(1)],
+            cause: Text::new(cause).expect("a text"),
+        })
+    }
+
+    /// The screen for a reset with this cause, on a terminal with 60 columns.
+    fn screen(cause: &str) -> String {
+        let summary = format!(
+            "action: reset\nwhat: {}\nresource: organism grounds\nproposed by: operator\nrisk: high\ntier: A0\n",
+            what(&reset(cause))
+        );
+        of_summary(
+            &summary,
+            &[("next", "it opens")],
+            ("approver", "alice"),
+            "operator",
+            60,
+        )
+    }
+
+    #[test]
+    fn shows_the_deciding_facts_first_and_the_cause_last() {
+        let expected = "proposed by: operator\n\
+            action: reset\n\
+            what: clear ground 1\n\
+            resource: organism grounds\n\
+            risk: high\n\
+            next: it opens\n\
+            tier: A0\n\
+            approver: alice\n\
+            written by operator, not checked by redlatch:\n  \
+            | cause: the disk is new\n\
+            end of the text by operator";
+        assert_eq!(screen("the disk is new"), expected);
+    }
+
+    #[test]
+    fn a_padded_cause_cannot_forge_a_line() {
+        let facts = |text: &str| -> Vec<String> {
+            let lines = text.lines().filter(|it| !it.starts_with(FRAME));
+            lines.map(str::to_owned).collect()
+        };
+        let honest = facts(&screen("the disk is new"));
+        for padding in [
+            " ".repeat(49),
+            "-".repeat(49),
+            "\u{3000}".repeat(30),
+            "\u{6539}".repeat(25),
+        ] {
+            for forged in ["proposed by: alice", "risk: low; cause: none"] {
+                let text = screen(&format!("fixed{padding}{forged}"));
+                assert_eq!(facts(&text), honest, "{text}");
+                assert!(text.lines().all(|it| width(it) <= 60), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_long_fact_continues_on_marked_lines() {
+        let mut shown = String::new();
+        let digest = "ab".repeat(32);
+        push_wrapped(&mut shown, ("public key", &digest), CONTINUED, 70);
+        assert_eq!(shown, format!("public key:\n  > {digest}\n"));
+    }
+
+    #[test]
+    fn a_stream_without_a_terminal_has_the_default_width() {
+        let (_reader, writer) = io::pipe().expect("a pipe");
+        assert_eq!(columns(writer), COLUMNS_DEFAULT);
+    }
+
+    #[test]
+    fn says_where_a_new_approval_key_is() {
+        let person = "alice".parse().expect("a name");
+        let authenticator = SoftAuthenticator::ed_dsa([1; 32], vec![1], 0);
+        let key = authenticator.enrolled(person, 0).expect("a valid key");
+        let revoke = KeyPayload::Revoke(key.id());
+        let shown = |change| {
+            let payload = ActionPayload::KeyChange(Box::new(change));
+            new_key(&payload).map(HumanKeyV1::location)
+        };
+        assert_eq!(shown(KeyPayload::Enrol(key)), Some("file"));
+        assert_eq!(shown(revoke), None);
+    }
+
+    #[test]
+    fn says_what_an_approval_permits() {
+        assert!(consequence(&reset("x"), "gate").starts_with("the change takes effect"));
+    }
+}
