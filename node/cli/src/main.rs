@@ -27,6 +27,7 @@ mod snapshot;
 mod status;
 mod trust_policy;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
@@ -34,10 +35,11 @@ use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_admin::found::{self, init};
 use redlatch_admin::{dev, doctor, node, recover, restore, root};
-use redlatch_client::{Failure, escape};
+use redlatch_client::Failure;
+use redlatch_client::answer::Failed;
 use redlatch_lab::{bench, demo};
 use redlatch_link::{exit, private_memory};
-use redlatch_terminal::{CommandLine, Common, Done, pasted};
+use redlatch_terminal::{CommandLine, Common, Done, output, pasted};
 
 /// Decide, record and stop actions that cannot be undone.
 #[derive(Parser)]
@@ -166,26 +168,58 @@ enum Command {
 
 /// Reads the command line. Ends the process for `--help` and for invalid arguments.
 fn arguments() -> Arguments {
-    let mut command = pasted::accept_pasted_ids(Arguments::command());
-    let matches = command.get_matches_mut();
+    let mut command = command();
+    let matches = command.try_get_matches_from_mut(std::env::args_os());
+    let matches = matches.unwrap_or_else(|error| refuse(&error));
     // A variable gives way to an option. Two options contradict each other.
     let is_option = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
     if is_option("config") && is_option("dir") {
         let text = "the argument '--config <PATH>' cannot be used with '--dir <DIR>'";
-        command.error(ErrorKind::ArgumentConflict, text).exit();
+        refuse(&command.error(ErrorKind::ArgumentConflict, text));
     }
     match Arguments::from_arg_matches(&matches) {
         Ok(mut arguments) => {
             arguments.common.command_line = CommandLine::of(&command, &matches);
             arguments
         }
-        Err(error) => error.format(&mut command).exit(),
+        Err(error) => refuse(&error.format(&mut command)),
     }
+}
+
+/// The whole command line of the tool.
+fn command() -> clap::Command {
+    pasted::accept_pasted_ids(Arguments::command())
+}
+
+/// Ends the process with clap's message. A caller who asked for JSON also gets the failure in JSON.
+fn refuse(error: &clap::Error) -> ! {
+    if error.use_stderr() && asks_for_json(std::env::args_os()) {
+        let text = error.to_string();
+        // The usage follows after an empty line. Without a command, the text is the help.
+        let cause = text
+            .split("\n\n")
+            .next()
+            .and_then(|it| it.strip_prefix("error: "));
+        let failure = Failure::new(
+            exit::ExitCode::Usage,
+            cause.unwrap_or("a command is missing"),
+        );
+        output::print_failure(&failure.hint("run it with --help"), None::<&Failed>);
+    }
+    error.exit()
+}
+
+/// Whether a command line that clap has refused contains `-o json`, in any spelling.
+fn asks_for_json(words: impl Iterator<Item = OsString>) -> bool {
+    let words: Vec<OsString> = words.take_while(|it| it != "--").collect();
+    let is_whole = |it: &OsString| it == "-ojson" || it == "-o=json" || it == "--output=json";
+    let is_pair = |it: &[OsString]| (it[0] == "-o" || it[0] == "--output") && it[1] == "json";
+    words.iter().any(is_whole) || words.windows(2).any(is_pair)
 }
 
 fn main() -> ExitCode {
     if let Err(error) = private_memory::protect() {
-        return report(&Failure::from(error));
+        return exit::Failure::from(error).report();
     }
     let arguments = arguments();
     let common = arguments.common.clone();
@@ -201,21 +235,8 @@ fn main() -> ExitCode {
     };
     match done {
         Ok(code) => ExitCode::from(code),
-        Err(failure) => report(&Failure {
-            hint: failure.hint.map(|it| common.repeat_dir(&it)),
-            ..failure
-        }),
+        Err(failure) => common.report(&failure),
     }
-}
-
-/// Prints a failure and returns its exit code. Some of its text may come from other processes.
-fn report(failure: &Failure) -> ExitCode {
-    let shown = exit::Failure {
-        code: failure.code,
-        text: escape::lines(&failure.text),
-        hint: failure.hint.as_deref().map(escape::lines),
-    };
-    shown.report()
 }
 
 async fn run(arguments: Arguments) -> Done {
@@ -336,5 +357,21 @@ mod tests {
         };
         assert_eq!(request(&[]), request(&["--deadline", "3", "-o", "json"]));
         assert_ne!(request(&[]), request(&["--reason", "wrong commit"]));
+    }
+
+    #[test]
+    fn finds_the_wish_for_json_in_a_refused_command_line() {
+        let asks = |line: &str| asks_for_json(line.split(' ').map(OsString::from));
+        for line in [
+            "-o json land",
+            "land --output json",
+            "-ojson",
+            "x --output=json",
+        ] {
+            assert!(asks(line), "{line}");
+        }
+        for line in ["land", "-o table json", "land -- -o json"] {
+            assert!(!asks(line), "{line}");
+        }
     }
 }

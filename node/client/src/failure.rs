@@ -97,7 +97,7 @@ pub struct Unsuccessful<T> {
 
 impl<T> Unsuccessful<T> {
     /// The answer, as an error if there is a failure.
-    pub(crate) fn unless(failure: Option<Failure>, answer: T) -> Result<T, Unsuccessful<T>> {
+    pub fn unless(failure: Option<Failure>, answer: T) -> Result<T, Unsuccessful<T>> {
         let Some(failure) = failure else {
             return Ok(answer);
         };

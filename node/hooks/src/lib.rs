@@ -35,11 +35,11 @@ mod subjects;
 mod update;
 mod watch;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use redlatch_client::Failure;
 use redlatch_client::answer::{GateIdentity, Installed, OpenClaims, count};
+use redlatch_client::{Failure, Unsuccessful};
 use redlatch_link::exit::ExitCode;
 use redlatch_terminal::{Common, Done, check_not_copied, output};
 
@@ -108,14 +108,13 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
                 open: count(pending.claims),
                 not_undone: count(pending.rollbacks),
             };
-            output::print(common.output, &answer, |it| {
+            let probed = probe_repository(repo).await.err();
+            common.print_result(Unsuccessful::unless(probed, answer), |it| {
                 output::lines(&[
                     ("open claims", it.open.to_string()),
                     ("not undone", it.not_undone.to_string()),
                 ])
             })?;
-            let repository = repository::Repository::open(repo)?;
-            probe::probe(&repository).await.map_err(|it| it.failure)?;
         }
         GateCommand::Claims => claims::run(&config(common)?, common.output).await?,
         GateCommand::Watch { repo } => watch::run(&config(common)?, repo).await?,
@@ -165,4 +164,10 @@ fn config(common: &Common) -> Result<PathBuf, Failure> {
         check_not_copied(folder, &file)?;
     }
     Ok(file)
+}
+
+/// Checks that git still asks the gate.
+async fn probe_repository(path: &Path) -> Result<(), Failure> {
+    let repository = repository::Repository::open(path)?;
+    Ok(probe::probe(&repository).await.map_err(|it| it.failure)?)
 }

@@ -1,14 +1,15 @@
 //! The options that every command accepts, and the client that they configure.
 
 use std::path::{Path, PathBuf};
+use std::process;
 use std::time::Duration;
 
 use clap::Args;
-use redlatch_client::answer::Answer;
+use redlatch_client::answer::{Answer, Failed};
 use redlatch_client::client::DEADLINE;
-use redlatch_client::{Answered, Client, Failure, Unsuccessful, environment};
+use redlatch_client::{Answered, Client, Failure, Unsuccessful, environment, escape};
 use redlatch_link::config::{self, Sources};
-use redlatch_link::exit::ExitCode;
+use redlatch_link::exit::{self, ExitCode};
 
 use crate::command_line::CommandLine;
 use crate::output::{self, Format};
@@ -127,11 +128,37 @@ impl Common {
         match result {
             Ok(answer) => self.print(&answer, table),
             Err(Unsuccessful { failure, answer }) => {
-                if let Some(answer) = answer {
-                    self.print(&*answer, table)?;
+                match (answer, self.output) {
+                    (Some(answer), Format::Json) => {
+                        output::print_failure(&self.with_dir(&failure), Some(&*answer))
+                    }
+                    (Some(answer), Format::Table) => drop(self.print(&*answer, table)?),
+                    (None, _) => {}
                 }
                 Err(failure)
             }
+        }
+    }
+
+    /// Prints the failure that ends a command, and returns its exit code. Some of its text may come from other processes.
+    pub fn report(&self, failure: &Failure) -> process::ExitCode {
+        let failure = self.with_dir(failure);
+        if self.output == Format::Json {
+            output::print_failure(&failure, None::<&Failed>);
+        }
+        let shown = exit::Failure {
+            code: failure.code,
+            text: escape::lines(&failure.text),
+            hint: failure.hint.as_deref().map(escape::lines),
+        };
+        shown.report()
+    }
+
+    fn with_dir(&self, failure: &Failure) -> Failure {
+        let hint = failure.hint.as_ref().map(|it| self.repeat_dir(it));
+        Failure {
+            hint,
+            ..failure.clone()
         }
     }
 

@@ -14,12 +14,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use clap::ValueEnum;
-use redlatch_client::answer::{Answer, json};
+use redlatch_client::answer::{Answer, Failed, json};
 use redlatch_client::{Failure, Progress, Reporter, escape};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{Destination, FileError};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
+use serde_json::{Map, Value, to_value};
 use tokio::sync::oneshot;
 
 /// Output format.
@@ -43,6 +44,9 @@ pub enum Reader {
 /// Whether standard output carries a file that the user has named.
 static IS_FILE: AtomicBool = AtomicBool::new(false);
 
+/// Whether the failure of this command is printed as JSON already.
+static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+
 /// Prints an answer as one line of JSON, or as the text that `table` returns.
 ///
 /// # Errors
@@ -56,6 +60,21 @@ pub fn print<T: Answer>(
         Format::Json => json(value) + "\n",
         Format::Table => escape::lines(&table(value)),
     })
+}
+
+/// Prints a failure as one line of JSON, unless that has happened. It joins the members of `answer`, so that a reader
+/// still gets one object. Ignores write errors, because standard error also has the failure.
+pub fn print_failure(failure: &Failure, answer: Option<&impl Answer>) {
+    if HAS_FAILED.swap(true, Ordering::Relaxed) {
+        return;
+    }
+    let mut members = Map::new();
+    for part in [to_value(answer), to_value(Failed::from(failure))] {
+        if let Ok(Value::Object(part)) = part {
+            members.extend(part);
+        }
+    }
+    let _ = write_answer(&format!("{}\n", Value::Object(members)));
 }
 
 fn write_answer(text: &str) -> Result<Reader, Failure> {

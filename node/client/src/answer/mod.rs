@@ -17,6 +17,7 @@ mod backup;
 mod bench;
 mod cluster;
 mod event;
+mod failure;
 mod founding;
 mod governance;
 mod host;
@@ -44,6 +45,7 @@ pub use cluster::{
     Pinned, Pins, Process, RejoinedNode, Running, Serving, State, Status,
 };
 pub use event::{EventView, Leaf};
+pub use failure::{Failed, FailureView};
 pub use founding::{Enrolled, EnrolledParty, FoundingPlan, Missing, SignedFounding};
 pub use governance::{
     AppliedAct, DraftedAct, Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey,
@@ -135,6 +137,7 @@ answers![
     Enrolled,
     EnrolledPasskeys,
     ExportedMissions,
+    Failed,
     FoundingPlan,
     Governed,
     GrowthReport,

@@ -315,6 +315,8 @@ structures! {
     PendingRollback { latch, intent, resource, state }
     Submitted { result, intent, event_id, position, term, index }
     Proposed { intent, decided_by, event_id }
+    Failed { error }
+    FailureView { code, exit_code, cause, hint, event_id, retry_is_safe }
     Approved { intent, approver, challenge, stage, position }
     Declined { intent, person, reason, ended }
     CreatedAuthenticator { person, key, authenticator, record }
