@@ -35,6 +35,11 @@ for package in redlatch redlatch-{node,verifier,sentinel,actuator}; do
 done
 [ "$(stat -c %a "$root/etc/redlatch/keys")" = 700 ] || fail "others can list /etc/redlatch/keys"
 
+zgrep -q 'commit' "$root/usr/share/man/man1/redlatch-land.1.gz" || fail "the manual page of land is missing"
+completed="$(bash -c '. "$0"; COMP_WORDS=(redlatch mission cl) COMP_CWORD=2; _redlatch redlatch cl mission; echo "${COMPREPLY[@]}"' \
+    "$root/usr/share/bash-completion/completions/redlatch")"
+[ "$completed" = "claim close" ] || fail "bash completes 'redlatch mission cl' to '$completed'"
+
 # Each program and account that a unit names is in the packages.
 for unit in "$units"/redlatch-*.service; do
     program="$(sed -n 's/^ExecStart=\([^ ]*\).*/\1/p' "$unit")"

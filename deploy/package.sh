@@ -118,6 +118,11 @@ begin() {
 begin redlatch
 put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,backup.service,backup.timer}
 put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/alerts.yml
+"$binaries/redlatch" manual --out "$root/usr/share/man/man1" 2>/dev/null
+gzip -9n "$root"/usr/share/man/man1/*.1
+for file in bash:bash-completion/completions/redlatch zsh:zsh/vendor-completions/_redlatch fish:fish/vendor_completions.d/redlatch.fish; do
+    "$binaries/redlatch" completion "${file%:*}" | install -D -m 644 /dev/stdin "$root/usr/share/${file#*:}"
+done
 # Units and alerts name these pages.
 put 644 usr/share/doc/redlatch README.md SECURITY.md
 cp -r --no-preserve=mode docs "$root/usr/share/doc/redlatch"

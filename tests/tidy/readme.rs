@@ -77,13 +77,17 @@ fn unknown_targets<'a>(words: &[&'a str], makefile: &str) -> Vec<&'a str> {
         .collect()
 }
 
-/// Returns the subcommands below `Commands:` in a help text.
+/// Returns the subcommands in a help text. They are below every heading, except those of arguments and examples.
 fn listed(help: &str) -> Vec<&str> {
-    let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let lines = lines.take_while(|line| !line.is_empty());
+    let is_list = |it: &&str| {
+        let heading = it.lines().next().unwrap_or_default();
+        heading.ends_with(':') && !["Arguments:", "Example:"].contains(&heading)
+    };
+    let lines = help.split("\n\n").filter(is_list).flat_map(str::lines);
     lines
         .filter(|line| line.starts_with("  ") && !line.starts_with("   "))
         .filter_map(|line| line.split_whitespace().next())
+        .filter(|word| !word.starts_with('-'))
         .collect()
 }
 

@@ -15,6 +15,7 @@ mod advice;
 mod approve;
 mod effect;
 mod governance;
+mod help;
 mod intent;
 mod journal;
 mod key;
@@ -28,6 +29,7 @@ mod status;
 mod trust_policy;
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
@@ -164,6 +166,17 @@ enum Command {
         #[command(subcommand)]
         command: node::NodeCommand,
     },
+    /// Print the script with which a shell completes these commands.
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Write a manual page for each command.
+    Manual {
+        /// The folder for the pages, such as ~/.local/share/man/man1.
+        #[arg(long, value_name = "DIR")]
+        out: PathBuf,
+    },
 }
 
 /// Reads the command line. Ends the process for `--help` and for invalid arguments.
@@ -188,7 +201,7 @@ fn arguments() -> Arguments {
 
 /// The whole command line of the tool.
 fn command() -> clap::Command {
-    pasted::accept_pasted_ids(Arguments::command())
+    help::grouped(pasted::accept_pasted_ids(Arguments::command()))
 }
 
 /// Ends the process with clap's message. A caller who asked for JSON also gets the failure in JSON.
@@ -277,6 +290,8 @@ async fn run(arguments: Arguments) -> Done {
         Command::Demo(arguments) => demo::run(&arguments, &common).await,
         Command::Bench(arguments) => bench::run(&arguments, &common).await,
         Command::Node { command } => node::run(&command, &common).await,
+        Command::Completion { shell } => help::completion(self::command(), shell),
+        Command::Manual { out } => help::manual(self::command(), &out),
     }
 }
 

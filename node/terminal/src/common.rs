@@ -20,23 +20,25 @@ pub const RESERVED: &[&str] = &["REDLATCH_DIR"];
 /// The exit code of a command that has printed its answer, or the failure that ends it.
 pub type Done = Result<u8, Failure>;
 
+const HEADING: &str = "Global options";
+
 /// Options that every command accepts.
 #[derive(Args, Clone)]
 pub struct Common {
     /// Client configuration file of the subject to act as (or set REDLATCH_CONFIG).
-    #[arg(long, global = true, value_name = "PATH")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "PATH")]
     pub config: Option<PathBuf>,
     /// Folder of a development organism. Its file clients/NAME/client.toml is used as the configuration.
-    #[arg(long, global = true, value_name = "DIR", env = "REDLATCH_DIR")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "DIR", env = "REDLATCH_DIR")]
     pub dir: Option<PathBuf>,
     /// Subject to act as, with --dir: agent, operator, runner, gate or the name of a person.
-    #[arg(id = "acting_as", long = "as", global = true, value_name = "NAME")]
+    #[arg(id = "acting_as", long = "as", global = true, help_heading = HEADING, value_name = "NAME")]
     pub subject: Option<String>,
     /// Output format.
-    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table)]
+    #[arg(short, long, global = true, help_heading = HEADING, value_enum, default_value_t = Format::Table)]
     pub output: Format,
     /// Total time that the nodes may take for all their answers, in seconds.
-    #[arg(long, global = true, value_name = "SECONDS", default_value_t = DEADLINE.as_secs())]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "SECONDS", default_value_t = DEADLINE.as_secs())]
     pub deadline: u64,
     /// The command line, to recognize a command that an earlier version has sent.
     #[arg(skip)]
