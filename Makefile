@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help build release test interop demo check fix sim explore fuzz bench package
+.PHONY: help build release test interop macos demo check fix sim explore fuzz bench package
 
 ARGS ?=
 SEEDS ?=
@@ -25,6 +25,9 @@ test: ## runs all tests: the ordinary ones, then the simulated world
 interop: ## runs the tests with outside programs that the distribution lacks
 	@deploy/prerequisites.sh --tests
 	@deploy/interop.sh
+
+macos: ## type-checks the tool without RocksDB for macOS
+	@deploy/macos.sh
 
 demo: ## shows the product's main job on real processes (ARGS="...": options of the demo)
 	@deploy/prerequisites.sh

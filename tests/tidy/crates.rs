@@ -253,10 +253,15 @@ fn missing_members(packages: &[Value]) -> Vec<Finding> {
 /// Returns the output of `cargo tree` for a crate: every package that is compiled into it, one a
 /// line.
 fn tree_of(owner: &str) -> String {
+    tree_with(owner, &[])
+}
+
+/// Like [`tree_of`], with options that choose the features.
+fn tree_with(owner: &str, features: &[&str]) -> String {
     let arguments = [
         "tree", "--locked", "-p", owner, "-e", "normal", "--prefix", "none",
     ];
-    let tree = cargo(&arguments).expect("cargo tree");
+    let tree = cargo(&[&arguments, features].concat()).expect("cargo tree");
     assert!(
         tree.starts_with(&format!("{owner} ")),
         "cargo tree answered something else: {tree}"
@@ -414,10 +419,11 @@ fn the_client_of_the_cluster_reaches_nothing_that_only_services_need() {
 }
 
 #[test]
-fn client_and_console_link_no_consensus_and_no_rocksdb() {
-    for owner in ["redlatch-client", "redlatch-console"] {
+fn what_laptops_build_links_no_consensus_and_no_rocksdb() {
+    for owner in ["redlatch-client", "redlatch-console", "redlatch"] {
+        let tree = tree_with(owner, &["--no-default-features"]);
         assert_no_findings(
-            reached(owner, &tree_of(owner), &["openraft", "librocksdb-sys"]),
+            reached(owner, &tree, &["openraft", "librocksdb-sys"]),
             "Laptops and other programs build this crate: use redlatch-model instead of redlatch-node.",
         );
     }

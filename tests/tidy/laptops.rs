@@ -4,11 +4,18 @@ use crate::finding::{Finding, assert_no_findings, places};
 use crate::source::{self, Source};
 
 /// Source folders of the crates that are also built for macOS.
-const PORTABLE: [&str; 4] = [
+const PORTABLE: [&str; 11] = [
     "proto/base/src/",
     "proto/service/src/",
     "proto/link/src/",
+    "raft/tiles/src/",
     "node/gate/src/",
+    "node/model/src/",
+    "node/client/src/",
+    "node/terminal/src/",
+    "node/console/src/",
+    "node/admin/src/",
+    "node/cli/src/",
 ];
 
 /// The only module of these crates that may depend on the system.

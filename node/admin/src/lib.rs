@@ -4,13 +4,20 @@
 //! This crate must not hold what agents and persons do every day: that is `redlatch-client`.
 
 #![forbid(unsafe_code)]
+#![cfg_attr(
+    not(feature = "host"),
+    allow(dead_code, reason = "the commands of a host use these items")
+)]
 
 pub mod dev;
 pub mod doctor;
 pub mod found;
 
+#[cfg(feature = "host")]
 pub mod node;
+#[cfg(feature = "host")]
 pub mod recover;
+#[cfg(feature = "host")]
 pub mod restore;
 pub mod root;
 mod services;

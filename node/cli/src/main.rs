@@ -1,13 +1,12 @@
-//! `redlatch`, the command-line tool: creates and runs development organisms, talks to the nodes, verifies receipts.
+//! `redlatch`, the command-line tool: its arguments, and the texts of its answers.
 //!
 //! ```text
-//!   arguments ─▶ command ─▶ client.toml ─▶ Nodes (redlatch-link) ═ mutual TLS ═▶ nodes
-//!                   └─▶ init, receipt verify: files only
-//!   answer ─▶ table or JSON on standard output, hints and progress on standard error, exit code
+//!   arguments ─▶ typed request ─▶ redlatch-client ─▶ answer ─▶ table or JSON on standard output, exit code
+//!                                       └─▶ progress, hints ─▶ standard error
 //! ```
 //!
-//! The tool has no authority of its own. It signs commands with the key of the configured subject. What it prints is
-//! verified here, or marked as unproven.
+//! The commands for operators, gates, the console and the demo are in crates of their own. This crate must not decide
+//! or send anything itself: what it does, a program can do with `redlatch-client`.
 
 #![forbid(unsafe_code)]
 
@@ -36,9 +35,12 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_admin::found::{self, init};
-use redlatch_admin::{dev, doctor, node, recover, restore, root};
+use redlatch_admin::{dev, doctor, root};
+#[cfg(feature = "host")]
+use redlatch_admin::{node, recover, restore};
 use redlatch_client::Failure;
 use redlatch_client::answer::Failed;
+#[cfg(feature = "host")]
 use redlatch_lab::{bench, demo};
 use redlatch_link::{exit, private_memory};
 use redlatch_terminal::{CommandLine, Common, Done, output, pasted};
@@ -129,11 +131,13 @@ enum Command {
         command: root::RootCommand,
     },
     /// Prepare a recovery after the loss of a majority of the nodes.
+    #[cfg(feature = "host")]
     Recover {
         #[command(subcommand)]
         command: recover::RecoverCommand,
     },
     /// Rebuild the store of this host's node from a backup, in a new history of the journal.
+    #[cfg(feature = "host")]
     Restore(restore::Restore),
     /// Claim an external effect and report its outcome, as an enrolled effector.
     Effect {
@@ -148,6 +152,7 @@ enum Command {
         command: mission::MissionCommand,
     },
     /// Protect a git repository with a gate; run a check on a commit and sign the result.
+    #[cfg(feature = "host")]
     Gate {
         #[command(subcommand)]
         command: redlatch_hooks::GateCommand,
@@ -158,13 +163,23 @@ enum Command {
         command: red::RedCommand,
     },
     /// Show the product at work on a temporary development organism, and check every step.
+    #[cfg(feature = "host")]
     Demo(demo::DemoArguments),
     /// Measure performance.
+    #[cfg(feature = "host")]
     Bench(bench::BenchArguments),
     /// Add, promote, remove and rejoin nodes; check their configurations.
+    #[cfg(feature = "host")]
     Node {
         #[command(subcommand)]
         command: node::NodeCommand,
+    },
+    /// A command that this build does not have.
+    #[cfg(not(feature = "host"))]
+    #[command(name = "gate", aliases = ["bench", "demo", "node", "recover", "restore"], hide = true, disable_help_flag = true)]
+    OfHost {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        _words: Vec<OsString>,
     },
     /// Print the script with which a shell completes these commands.
     Completion {
@@ -280,16 +295,29 @@ async fn run(arguments: Arguments) -> Done {
         Command::Constitution => governance::constitution(&common).await,
         Command::RaiseLevel => governance::raise_level(&common).await,
         Command::Root { command } => root::run(&command, &common).await,
+        #[cfg(feature = "host")]
         Command::Recover { command } => recover::run(&command, &common).await,
+        #[cfg(feature = "host")]
         Command::Restore(arguments) => restore::run(&arguments, &common).await,
         Command::Effect { command } => effect::run(command, &common).await,
         Command::Land(arguments) => land::run(arguments, &common).await,
         Command::Mission { command } => mission::run(command, &common).await,
+        #[cfg(feature = "host")]
         Command::Gate { command } => redlatch_hooks::run(&command, &common).await,
         Command::Red { command } => red::run(command, &common).await,
+        #[cfg(feature = "host")]
         Command::Demo(arguments) => demo::run(&arguments, &common).await,
+        #[cfg(feature = "host")]
         Command::Bench(arguments) => bench::run(&arguments, &common).await,
+        #[cfg(feature = "host")]
         Command::Node { command } => node::run(&command, &common).await,
+        #[cfg(not(feature = "host"))]
+        Command::OfHost { .. } => {
+            let text = "this build of redlatch lacks the commands for the hosts of an organism";
+            let hint =
+                "run it on a host, or install redlatch on Linux without --no-default-features";
+            Err(Failure::new(exit::ExitCode::Usage, text).hint(hint))
+        }
         Command::Completion { shell } => help::completion(self::command(), shell),
         Command::Manual { out } => help::manual(self::command(), &out),
     }

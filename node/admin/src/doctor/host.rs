@@ -12,7 +12,7 @@ use redlatch_client::Failure;
 use redlatch_link::config::ENV_PREFIX;
 use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_link::transport::Credentials;
-use redlatch_link::{file, keys, setup, world};
+use redlatch_link::{file, keys, platform, setup, world};
 use redlatch_types::OrganismId;
 use tokio::process::Command;
 
@@ -155,8 +155,7 @@ fn data_facts(path: &Path, service: Option<&'static str>) -> DataFacts {
     if let Some(existing) = existing.and_then(|it| it.canonicalize().ok()) {
         let space = rustix::fs::statvfs(&existing).ok();
         facts.free_bytes = space.map(|it| it.f_bavail.saturating_mul(it.f_frsize));
-        let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-        facts.file_system = file_system(&mounts, &existing);
+        facts.file_system = file_system(&platform::mounts(), &existing);
     }
     facts
 }
@@ -180,7 +179,7 @@ fn may_write(owner: (u32, u32), mode: u32, account: (u32, u32)) -> bool {
     (mode >> shift) & 0o3 == 0o3
 }
 
-/// The type of the file system that has a path, from the text of `/proc/self/mounts`.
+/// The type of the file system that has a path, from the list of mounts.
 fn file_system(mounts: &str, path: &Path) -> Option<String> {
     let mounts = mounts.lines().filter_map(|line| {
         let mut fields = line.split(' ').skip(1);

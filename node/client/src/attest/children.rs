@@ -1,15 +1,15 @@
 //! Ends all processes of a check: when its command has ended, and when a signal cancels the check.
 //!
 //! A test runner may give each test a process group of its own, and a daemon leaves its parent. So this process adopts
-//! the command's orphans, and finds its descendants in `/proc`.
+//! the command's orphans, and finds its descendants among all processes.
 
-use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::select_all;
 use redlatch_link::exit::ExitCode;
+use redlatch_link::platform::{self, Process};
 use redlatch_link::world::{self, Monotonic};
 use rustix::process::{self, Pid, Signal, WaitOptions};
 use tokio::signal::unix::{self, SignalKind};
@@ -30,14 +30,6 @@ pub(super) struct Children {
     is_finished: AtomicBool,
 }
 
-/// A process in `/proc`.
-#[derive(Clone, Copy)]
-struct Process {
-    id: Pid,
-    parent: Pid,
-    is_zombie: bool,
-}
-
 impl Children {
     /// From now on, SIGINT, SIGTERM, SIGQUIT and SIGHUP kill the children in place of this process. The caller's wait for
     /// git or for the command then ends, and the caller cleans up.
@@ -50,7 +42,7 @@ impl Children {
             SignalKind::terminate(),
             SignalKind::quit(),
         ];
-        kinds.extend((!ignores_hangup()).then(SignalKind::hangup));
+        kinds.extend((!platform::ignores_hangup()).then(SignalKind::hangup));
         let signals: Result<Vec<_>, _> = kinds.into_iter().map(unix::signal).collect();
         let mut signals = signals.map_err(|error| failed("handle signals", &error))?;
         let children = Arc::new(Children {
@@ -85,8 +77,7 @@ impl Children {
     /// [`Failure`] if the check is cancelled, or if the system refuses.
     pub(super) fn adopt_orphans(&self) -> Result<(), Failure> {
         self.check_not_cancelled()?;
-        process::set_child_subreaper(Some(process::getpid()))
-            .map_err(|error| failed("adopt the command's processes", &error.into()))
+        platform::adopt_orphans().map_err(|error| failed("adopt the command's processes", &error))
     }
 
     /// Removes the adopted processes that have ended, as init would. The caller itself waits for `shell`.
@@ -140,24 +131,10 @@ impl Children {
     }
 }
 
-/// Whether the caller has asked this process to survive its terminal, as `nohup` does.
-fn ignores_hangup() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|it| it.strip_prefix("SigIgn:"));
-    // The lowest bit is SIGHUP.
-    mask.is_some_and(|it| u64::from_str_radix(it.trim(), 16).is_ok_and(|mask| mask & 1 == 1))
-}
-
 /// The descendants of this process, without `spared` and their descendants.
 fn descendants(spared: &[Pid]) -> Vec<Process> {
     let own = process::getpid();
-    // The numbers in the /proc of another namespace name other processes.
-    let number = std::process::id().to_string();
-    if !fs::read_link("/proc/self").is_ok_and(|it| it.as_os_str() == number.as_str()) {
-        return Vec::new();
-    }
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let all = entries.filter_map(|it| Process::read(it.file_name().to_str()?));
+    let all = platform::processes().into_iter();
     let mut others: Vec<Process> = all.filter(|it| !spared.contains(&it.id)).collect();
     let (mut found, mut parents) = (Vec::new(), vec![own]);
     while let Some(parent) = parents.pop() {
@@ -167,22 +144,4 @@ fn descendants(spared: &[Pid]) -> Vec<Process> {
         }
     }
     found
-}
-
-impl Process {
-    /// Reads the entry `name` of `/proc`. `None` if it is no process, or if the process is gone.
-    fn read(name: &str) -> Option<Process> {
-        let id = Pid::from_raw(name.parse().ok()?)?;
-        let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
-        let stat = String::from_utf8_lossy(&stat);
-        // The program's name comes before these fields, and may have any character.
-        let mut fields = stat.rsplit_once(") ")?.1.split(' ');
-        let is_zombie = fields.next()? == "Z";
-        let parent = Pid::from_raw(fields.next()?.parse().ok()?)?;
-        Some(Process {
-            id,
-            parent,
-            is_zombie,
-        })
-    }
 }

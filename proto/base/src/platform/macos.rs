@@ -68,3 +68,27 @@ pub(super) async fn peer_user(peer: SocketAddr, own: SocketAddr) -> Option<u32> 
     let listing = String::from_utf8(output.stdout).ok()?;
     lsof::find_user(&listing, peer, own, geteuid().as_raw())
 }
+
+/// Always empty: only a check needs the list, and no check runs on macOS.
+pub fn processes() -> Vec<super::Process> {
+    Vec::new()
+}
+
+/// Refuses. A check could leave processes behind, because macOS gives every orphan to launchd.
+///
+/// # Errors
+/// Always.
+pub fn adopt_orphans() -> io::Result<()> {
+    let text = "macOS cannot do that, so checks run only on Linux";
+    Err(io::Error::new(io::ErrorKind::Unsupported, text))
+}
+
+/// Always false: only a check needs the answer, and no check runs on macOS.
+pub fn ignores_hangup() -> bool {
+    false
+}
+
+/// Always empty: macOS has no such list in a file.
+pub fn mounts() -> String {
+    String::new()
+}

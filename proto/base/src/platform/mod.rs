@@ -10,6 +10,8 @@ mod lsof;
 #[cfg(target_os = "macos")]
 mod macos;
 #[cfg(all(target_os = "linux", not(madsim)))]
+mod proc;
+#[cfg(all(target_os = "linux", not(madsim)))]
 mod socket_lists;
 
 use std::io;
@@ -29,6 +31,23 @@ pub(crate) use system::denies_debuggers;
 #[cfg(not(madsim))]
 pub(crate) use system::{DENY_DEBUGGERS_HINT, deny_debuggers};
 pub(crate) use system::{OWN_DESCRIPTORS, VIRTUAL_FILES};
+
+#[cfg(target_os = "macos")]
+pub use macos::{adopt_orphans, ignores_hangup, mounts, processes};
+#[cfg(all(target_os = "linux", not(madsim)))]
+pub use proc::{adopt_orphans, ignores_hangup, mounts, processes};
+
+/// A process of this machine.
+#[cfg(not(madsim))]
+#[derive(Clone, Copy, Debug)]
+pub struct Process {
+    /// Its id.
+    pub id: rustix::process::Pid,
+    /// The id of its parent.
+    pub parent: rustix::process::Pid,
+    /// Whether it has ended, and its parent has not removed it yet.
+    pub is_zombie: bool,
+}
 
 /// Returns a path to the executable of this process.
 ///

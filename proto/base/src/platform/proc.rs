@@ -1,0 +1,57 @@
+//! What Linux tells about processes and mounts in `/proc`.
+
+use std::{fs, io};
+
+use rustix::process::{self, Pid};
+
+use super::Process;
+
+/// All processes that this process can name. Empty if the system does not list them.
+pub fn processes() -> Vec<Process> {
+    // The numbers in the /proc of another namespace name other processes.
+    let number = std::process::id().to_string();
+    if !fs::read_link("/proc/self").is_ok_and(|it| it.as_os_str() == number.as_str()) {
+        return Vec::new();
+    }
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries
+        .filter_map(|it| read(it.file_name().to_str()?))
+        .collect()
+}
+
+/// Reads the entry `name` of `/proc`. `None` if it is no process, or if the process is gone.
+fn read(name: &str) -> Option<Process> {
+    let id = Pid::from_raw(name.parse().ok()?)?;
+    let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+    // The program's name comes before these fields, and may have any character.
+    let mut fields = stat.rsplit_once(") ")?.1.split(' ');
+    let is_zombie = fields.next()? == "Z";
+    let parent = Pid::from_raw(fields.next()?.parse().ok()?)?;
+    Some(Process {
+        id,
+        parent,
+        is_zombie,
+    })
+}
+
+/// Makes this process the parent of all orphans among its descendants.
+///
+/// # Errors
+/// If the system refuses.
+pub fn adopt_orphans() -> io::Result<()> {
+    Ok(process::set_child_subreaper(Some(process::getpid()))?)
+}
+
+/// Whether the caller has asked this process to survive its terminal, as `nohup` does.
+pub fn ignores_hangup() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|it| it.strip_prefix("SigIgn:"));
+    // The lowest bit is SIGHUP.
+    mask.is_some_and(|it| u64::from_str_radix(it.trim(), 16).is_ok_and(|mask| mask & 1 == 1))
+}
+
+/// The mounted file systems, in the format of fstab(5). Empty if the system does not list them.
+pub fn mounts() -> String {
+    fs::read_to_string("/proc/self/mounts").unwrap_or_default()
+}
