@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::OnceLock;
 
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 
 use crate::platform;
 
@@ -32,11 +32,13 @@ pub fn build_id() -> &'static str {
 /// The I/O error if the file cannot be read.
 pub fn build_id_of(path: &Path) -> io::Result<String> {
     let mut file = File::open(path)?;
-    let mut hash = Sha256::new();
+    // Every service hashes its executable at its start. Without the processor's SHA instructions, ring is twice as fast as
+    // the crate sha2.
+    let mut hash = Context::new(&SHA256);
     let mut chunk = vec![0; CHUNK_BYTES];
     loop {
         match file.read(&mut chunk)? {
-            0 => return Ok(hex::encode(hash.finalize())),
+            0 => return Ok(hex::encode(hash.finish())),
             read => hash.update(&chunk[..read]),
         }
     }
