@@ -24,7 +24,7 @@ case "${1:-}" in
         echo "build: the binaries are in $CARGO_TARGET_DIR/release" >&2
         ;;
     # redlatch-sim has binaries only in the simulated world; deploy/sim.sh builds them.
-    "" | -*) cargo build --workspace --exclude redlatch-sim --bins "$@" ;;
+    "" | -*) cargo build --workspace --exclude redlatch-sim --bins --examples "$@" ;;
     *)
         echo "build: unknown selection $1; selections: product, release" >&2
         exit 2

@@ -19,6 +19,7 @@ mod hold_line;
 mod hostile;
 mod keys;
 mod landing;
+mod library;
 mod missions;
 mod private_memory;
 mod receipts;

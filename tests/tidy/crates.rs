@@ -99,7 +99,10 @@ const EDGES: [(&str, &[&str]); 27] = [
 ];
 
 /// Dependencies that are allowed for tests only.
-const TESTED_TOGETHER: [(&str, &str); 1] = [("redlatch-sentinel", "redlatch-actuator")];
+const TESTED_TOGETHER: [(&str, &str); 2] = [
+    ("redlatch-sentinel", "redlatch-actuator"),
+    ("redlatch", "redlatch-proto"),
+];
 
 /// Fixtures. The tests of every crate may use them, and no product crate may.
 const FIXTURES: [&str; 2] = ["redlatch-kit", "redlatch-fakes"];

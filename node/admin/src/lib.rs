@@ -1,6 +1,11 @@
 //! `redlatch-admin`, the commands of those who run an organism: found it, install and check its hosts, change its nodes,
 //! draft acts of the root, and recover its journal. It also creates and runs development organisms.
 //!
+//! ```text
+//!   found ─▶ hosts ─▶ doctor, node, root ─▶ after a loss: recover ─▶ restore
+//!   found::init ─▶ dev: all processes on one machine
+//! ```
+//!
 //! This crate must not hold what agents and persons do every day: that is `redlatch-client`.
 
 #![forbid(unsafe_code)]

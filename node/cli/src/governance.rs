@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn warns_about_a_person_on_whom_the_organism_depends() {
         let mut rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
                 .expect("a mode");
         let shown = text(&Governed::from(&rules));
         assert!(

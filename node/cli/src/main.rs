@@ -12,6 +12,8 @@
 
 mod advice;
 mod approve;
+#[cfg(test)]
+mod digest_tests;
 mod effect;
 mod governance;
 mod help;

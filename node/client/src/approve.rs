@@ -12,7 +12,7 @@
 
 pub mod decline;
 pub mod person;
-pub mod reason;
+pub(crate) mod reason;
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -128,7 +128,7 @@ fn unexpected_answer(event: &Event) -> Failure {
 }
 
 /// A person who decides with the key of their software authenticator.
-pub struct Decider<'a> {
+pub(crate) struct Decider<'a> {
     client: &'a Client,
     person: Person<'a>,
     key: HumanKeyV1,
@@ -139,7 +139,7 @@ impl<'a> Decider<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the person has no enrolled authenticator.
-    pub async fn new(client: &'a Client) -> Result<Decider<'a>, Failure> {
+    pub(crate) async fn new(client: &'a Client) -> Result<Decider<'a>, Failure> {
         let person = Person::new(client).await?;
 
         let (owner, credential_id) = authenticator::identity(client.authenticator()?)?;
@@ -199,7 +199,7 @@ impl<'a> Decider<'a> {
     }
 
     /// The person who decides.
-    pub fn name(&self) -> &SubjectId {
+    pub(crate) fn name(&self) -> &SubjectId {
         self.person.name()
     }
 

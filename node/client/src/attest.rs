@@ -14,7 +14,7 @@ mod checkout;
 mod children;
 mod pipes;
 mod shell;
-pub mod source;
+pub(crate) mod source;
 
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
@@ -41,7 +41,7 @@ use crate::progress::{Progress, Reporter};
 use children::Children;
 use pipes::{FailedWriter, Script};
 
-pub use pipes::check_passable;
+pub(crate) use pipes::check_passable;
 
 /// Maximum size of the log. A command that writes more is stopped.
 const LOG_BYTES_MAX: u64 = 256 << 20;
@@ -135,9 +135,9 @@ enum CommandEnd {
 }
 
 /// The result of a check.
-pub struct Checked {
+pub(crate) struct Checked {
     /// The receipt, which is not signed yet.
-    pub receipt: GateReceiptV1,
+    pub(crate) receipt: GateReceiptV1,
     /// How to change the command or its options, if that may make the check pass.
     advice: Option<String>,
 }
@@ -147,7 +147,7 @@ impl Checked {
     ///
     /// # Errors
     /// [`Failure`] with the findings and the name of the log.
-    pub fn passed(&self, log: &Path) -> Result<(), Failure> {
+    pub(crate) fn passed(&self, log: &Path) -> Result<(), Failure> {
         let findings = &self.receipt.verdict_and_findings;
         if findings.verdict == GateVerdict::Passed {
             return Ok(());
@@ -251,7 +251,7 @@ fn outputs(arguments: &Attest, reporter: &Reporter) -> Result<Outputs, Failure> 
 }
 
 /// Opens the destination of a file that the caller names.
-pub fn destination(path: &Path, reporter: &Reporter) -> Result<Destination, Failure> {
+pub(crate) fn destination(path: &Path, reporter: &Reporter) -> Result<Destination, Failure> {
     let out = Destination::of(path)?;
     if out.is_pipe() {
         reporter.report(Progress::WaitingForReader(path.to_owned()));
@@ -263,7 +263,7 @@ pub fn destination(path: &Path, reporter: &Reporter) -> Result<Destination, Fail
 ///
 /// # Errors
 /// [`Failure`] if the command could not run, or if a signal cancelled the check. A command that fails is a result.
-pub async fn check(
+pub(crate) async fn check(
     arguments: &Attest,
     command: Text,
     signer: &Signer,

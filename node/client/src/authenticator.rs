@@ -49,7 +49,7 @@ pub(crate) fn command_for_person(kind: OrganismKind, in_terminal: String) -> Str
 }
 
 /// The failure of a command that needs an authenticator, if the configuration names none.
-pub fn missing(kind: OrganismKind) -> Failure {
+pub(crate) fn missing(kind: OrganismKind) -> Failure {
     let text = "`authenticator` is not set in the configuration";
     Failure::new(ExitCode::Usage, text).hint(match kind {
         OrganismKind::Development => {
@@ -96,7 +96,7 @@ pub fn create(
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be read.
-pub fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
+pub(crate) fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
     let stored = read(file)?;
     let id = hex::decode(&stored.credential_id).map_err(|error| broken(file, &error))?;
     let person = stored
@@ -110,7 +110,7 @@ pub fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be read or written. Then there is no signature.
-pub fn answer(
+pub(crate) fn answer(
     file: &Path,
     rp_id: &str,
     origin: &str,

@@ -1,6 +1,7 @@
 //! The client of one subject: its keys, its connections to the nodes, and its signed commands.
 
 pub mod request;
+mod signer;
 
 use std::path::Path;
 use std::pin::pin;
@@ -25,21 +26,21 @@ use redlatch_types::event::{Event, Reply};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::receipt::{Receipt, ReceiptError, verify_for};
 use redlatch_types::records::{
-    CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, GenesisV1, MissionCommandV1,
-    ProposalV1, RosterNode, SovereignActionIntentV1, StatusV1, WithdrawalV1,
+    ClientIdentityV1, GenesisV1, RosterNode, SovereignActionIntentV1, StatusV1,
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, EventId, NodeId, Record, Refusal, Scope, Signed,
-    SigningKey, proven,
+    Canonical, Digest, EventId, NodeId, Record, Refusal, Scope, Signed, SigningKey, proven,
 };
 
 use crate::authenticator;
-use crate::client::request::Request;
 use crate::config::{ClientConfig, MissionSources, is_unset, read_policy};
 use crate::failure::Failure;
 use crate::in_force::InForce;
 use crate::progress::{Progress, Reporter};
+use request::Request;
+
+pub use signer::Signer;
 
 /// Timeout for following roster changes. After it the command continues with the roster it knows.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -121,13 +122,6 @@ impl Clone for Client {
 /// Locks a value that is only replaced as a whole, so a panic cannot leave it broken.
 fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
     value.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// An enrolled subject with its signing key.
-pub struct Signer {
-    /// The subject's enrolment record.
-    pub subject: ClientIdentityV1,
-    key: SigningKey,
 }
 
 /// Issue and expiry times of a command, in state time: the journal's own clock. They come from a signed status, because
@@ -703,70 +697,6 @@ fn with_repeat_hint(error: &CallError, repeat: &str) -> Failure {
     match error {
         CallError::Indeterminate(_) => failure.hint(repeat),
         _ => failure,
-    }
-}
-
-impl Signer {
-    /// Builds a signed FreezeIntent command.
-    pub fn freeze(&self, stamp: &Stamp, request: &Request, proposal: &ProposalV1) -> Vec<u8> {
-        let payload = Bytes(proposal.to_canonical());
-        let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::FreezeIntent(envelope, payload).to_canonical()
-    }
-
-    /// Builds a signed Withdraw command.
-    pub fn withdraw(&self, stamp: &Stamp, request: &Request, withdrawal: &WithdrawalV1) -> Vec<u8> {
-        let payload = Bytes(withdrawal.to_canonical());
-        let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::Withdraw(envelope, payload).to_canonical()
-    }
-
-    /// Builds a signed OpenChallenge command.
-    pub fn challenge(
-        &self,
-        stamp: &Stamp,
-        request: &Request,
-        question: &ChallengeRequestV1,
-    ) -> Vec<u8> {
-        let payload = Bytes(question.to_canonical());
-        let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::OpenChallenge(envelope, payload).to_canonical()
-    }
-
-    /// Builds a signed command about a mission.
-    pub fn mission(&self, stamp: &Stamp, request: &Request, command: &MissionCommandV1) -> Vec<u8> {
-        let payload = Bytes(command.to_canonical());
-        let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::Mission(envelope, payload).to_canonical()
-    }
-
-    /// The failure of a command that needs a repository, if the subject may use none.
-    pub fn no_repository(&self) -> Failure {
-        let subject = &self.subject.subject_id;
-        let text = format!("{subject} is enrolled for no repository");
-        Failure::new(ExitCode::Usage, text)
-            .hint("configure the key of a subject that is enrolled for the repository")
-    }
-
-    /// Signs a record as this subject.
-    pub fn seal<T: Record>(&self, scope: Scope, record: &T) -> Envelope {
-        Envelope::seal(scope, &self.key, record)
-    }
-
-    fn envelope(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> Envelope {
-        let subject = &self.subject;
-        let record = CausalEnvelopeV1 {
-            correlation_id: request.correlation(),
-            ..CausalEnvelopeV1::new(
-                request.event,
-                subject.subject_id.clone(),
-                subject.actor_kind,
-                &payload.0,
-                stamp.state_time,
-                stamp.expires_at,
-            )
-        };
-        Envelope::seal(stamp.scope, &self.key, &record)
     }
 }
 

@@ -22,17 +22,17 @@ pub const RECOVERY_ACTIONS: [ActionClass; 3] = [
 
 /// A person who can approve, or who is the only one who can propose.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Decider {
+pub(crate) struct Decider {
     /// The person.
-    pub person: SubjectId,
+    pub(crate) person: SubjectId,
     /// Whether the person has a key and a client with which they can approve.
-    pub can_approve: bool,
+    pub(crate) can_approve: bool,
     /// Whether the others could still decide without this person.
-    pub may_be_absent: bool,
+    pub(crate) may_be_absent: bool,
     /// How many keys the person can approve with.
-    pub keys: usize,
+    pub(crate) keys: usize,
     /// Whether the loss of one device would lock the person out.
-    pub needs_second_key: bool,
+    pub(crate) needs_second_key: bool,
 }
 
 /// Why each person enrols two keys.
@@ -40,7 +40,7 @@ pub const SECOND_KEY: &str =
     "a person with one key is locked out when it is lost: enrol a second one";
 
 /// Everyone who matters for decisions about the organism, in the order of their names.
-pub fn of(rules: &InForce) -> Vec<Decider> {
+pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
     let (proposers, keys) = (proposers(rules), usable_keys(rules));
     let approvers: BTreeSet<&SubjectId> = keys.keys().copied().collect();
     let required = rules.constitution.human_approvals_required.max(1);
@@ -58,7 +58,7 @@ pub fn of(rules: &InForce) -> Vec<Decider> {
 }
 
 /// What the proposer of a change should know about the persons after it.
-pub fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
+pub(crate) fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
     let new_person = new_person(change).map(|name| {
         format!(
             "note: {name} becomes a new person with a voice: with an enrolled key, {name} can approve. If {name} \
@@ -232,8 +232,8 @@ mod tests {
 
     #[test]
     fn names_the_persons_without_whom_nobody_could_decide() {
-        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let rules =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let deciders = of(&rules);
         let names: Vec<&str> = deciders.iter().map(|it| it.person.as_str()).collect();
         assert_eq!(names, ["approver", "deputy"]);
@@ -248,16 +248,16 @@ mod tests {
             "{notes:?}"
         );
 
-        let mut both = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let mut both =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         both.constitution.human_approvals_required = 2;
         assert_eq!(needed(&both), ["approver", "deputy", "operator"]);
     }
 
     #[test]
     fn counts_only_persons_whose_keys_have_a_relying_party() {
-        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let mut rules =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let deputy = |it: &&mut HumanKeyV1| it.subject_id.as_str() == "deputy";
         let key = rules.human_keys.iter_mut().find(deputy).expect("a key");
         let listed = &rules.constitution.relying_parties[0];
@@ -275,8 +275,8 @@ mod tests {
 
     #[test]
     fn counts_no_client_of_a_person_as_another_person() {
-        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let mut rules =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut subjects = rules.subjects.iter_mut();
         let deputy = subjects.find(|it| it.subject_id.as_str() == "deputy");
         deputy.expect("a person").person_optional = Some("approver".parse().expect("a name"));
@@ -285,8 +285,8 @@ mod tests {
 
     #[test]
     fn warns_about_a_person_with_a_single_key() {
-        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let mut rules =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         assert!(of(&rules).iter().all(|it| it.keys == 1));
         assert!(
             of(&rules).iter().all(|it| !it.needs_second_key),
@@ -319,8 +319,8 @@ mod tests {
     #[test]
     fn answers_soon_for_many_persons() {
         const ADDED: usize = 2_000;
-        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let mut rules =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut subjects = rules.subjects.iter();
         let subject = subjects.find(|it| it.subject_id.as_str() == "deputy");
         let subject = subject.expect("a person").clone();
@@ -345,8 +345,8 @@ mod tests {
 
     #[test]
     fn says_that_a_human_without_a_person_is_a_new_person() {
-        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let rules =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let enrol = |kind, person: Option<&SubjectId>| {
             let subject = ClientIdentityV1 {
                 subject_id: "laptop".parse().expect("a name"),

@@ -22,7 +22,7 @@ pub fn text(name: &str) -> Option<String> {
 }
 
 /// Waits for git, a lock or a long computation. On a runtime with several threads, other tasks go on meanwhile.
-pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
+pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|it| it.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),

@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn names_a_grant_only_if_it_reaches_the_action() {
-        let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).expect("a mode");
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let agent = rules.grants[0].0.subject_id.clone();
         let main = landing("refs/heads/main");
         let names_one =
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn an_ended_grant_does_not_keep_persons_from_deciding() {
-        let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).expect("a mode");
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let agent = rules.grants[0].0.subject_id.clone();
         let main = landing("refs/heads/main");
         let end = rules.grants[0].0.expires_at;

@@ -116,7 +116,7 @@ async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::Submitted
 ///
 /// # Errors
 /// [`Failure`] if no node answers. A refusal by the journal is not an error here.
-pub async fn submit(
+pub(crate) async fn submit(
     client: &Client,
     signer: &Signer,
     mut proposal: ProposalV1,

@@ -13,7 +13,7 @@ mod meter;
 mod save;
 
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;
 mod verify;
 mod writer;
 

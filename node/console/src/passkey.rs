@@ -114,9 +114,8 @@ mod tests {
 
     #[test]
     fn offers_only_passkeys_that_work_at_the_address_of_the_page() {
-        let rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-                .expect("a mode");
+        let rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
+            .expect("a mode");
         let mut constitution = rules.constitution;
         constitution.relying_parties = vec![
             RelyingPartyV1 {

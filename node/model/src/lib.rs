@@ -1,6 +1,11 @@
 //! `redlatch-model`, what a node shares with the programs around it: its configuration, and its view of the journal's
 //! state.
 //!
+//! ```text
+//!   node.toml ─▶ config ─▶ settings ─▶ the node
+//!   the journal's state ─▶ view ─▶ answers for clients
+//! ```
+//!
 //! This crate must not depend on openraft or RocksDB, because the client library and a laptop's tool use it. It opens no
 //! store and no connection.
 

@@ -69,7 +69,7 @@ impl CommandLine {
     }
 
     /// The digests that earlier versions stored for this command line. Empty if it repeats no earlier command.
-    pub(crate) fn digests(&self) -> Vec<Digest> {
+    pub fn digests(&self) -> Vec<Digest> {
         let contents = [&self.given, &self.with_defaults]
             .into_iter()
             .filter(|_| self.is_repeat);

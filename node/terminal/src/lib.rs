@@ -1,6 +1,11 @@
 //! `redlatch-terminal`, what all commands of the tool share: global options, text and JSON on the standard streams, and
 //! the screen on which a person decides.
 //!
+//! ```text
+//!   global options ─▶ Common ─▶ Client ─▶ answer, failure ─▶ output ─▶ standard output
+//!                                 └─▶ progress, question ─▶ output, screen ─▶ standard error
+//! ```
+//!
 //! This crate must not decide or send anything itself. That is the work of `redlatch-client`.
 
 #![forbid(unsafe_code)]

@@ -1,5 +1,9 @@
 //! `redlatch-link`, the client of the cluster for all other processes.
 //!
+//! ```text
+//!   process ─▶ nodes, follow ─▶ transport (redlatch-base) ═ mutual TLS ═▶ the cluster
+//! ```
+//!
 //! - [`nodes`] calls the nodes.
 //! - [`follow`] reads the journal.
 //! - [`accuse`] reports two histories.

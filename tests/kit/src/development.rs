@@ -17,7 +17,7 @@ const SUBJECTS: [(&str, ActorKind); 6] = [
     ("deputy", ActorKind::Human),
 ];
 
-pub fn development_genesis() -> GenesisV1 {
+pub fn genesis_of_init() -> GenesisV1 {
     let (mut subjects, mut human_keys) = (Vec::new(), Vec::new());
     for (n, (name, actor_kind)) in (200..).zip(SUBJECTS) {
         let subject = Subject {

@@ -27,5 +27,5 @@ pub mod journal;
 pub mod sentinel;
 pub mod tampers;
 
-pub use development::development_genesis;
+pub use development::genesis_of_init;
 pub use journal::*;

@@ -229,10 +229,8 @@ fn installed_text(installed: &InstalledCertificate) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{
-        BasicConstraints, CertificateParams, DistinguishedName, ExtendedKeyUsagePurpose, IsCa,
-        Issuer, KeyPair, SanType, date_time_ymd,
-    };
+    use rcgen::{KeyPair, date_time_ymd};
+    use redlatch_fakes::certificates::{Authority as FakeAuthority, leaf, uri};
     use redlatch_link::{PeerIdentity, Role};
     use redlatch_types::{Digest, Envelope, SigningKey};
 
@@ -242,23 +240,20 @@ mod tests {
     /// A host with the certificate of `operator/anna`, and the authority that issued it.
     struct Host {
         folder: tempfile::TempDir,
-        authority: Issuer<'static, KeyPair>,
+        authority: FakeAuthority,
         key: KeyPair,
     }
 
     impl Host {
         fn new() -> Host {
             let folder = tempfile::tempdir().expect("a temporary folder");
-            let key = KeyPair::generate().expect("a key");
-            let mut params = CertificateParams::default();
-            params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-            let ca = params.self_signed(&key).expect("an authority").pem();
+
             let host = Host {
                 folder,
-                authority: Issuer::new(params, key),
+                authority: FakeAuthority::root(),
                 key: KeyPair::generate().expect("a key"),
             };
-            host.write("ca.pem", &ca);
+            host.write("ca.pem", &host.authority.pem);
             host.write("tls.key", &host.key.serialize_pem());
             host.write("tls.pem", &host.issue("anna", 2090));
             let organism = Digest::of(b"organism");
@@ -278,17 +273,9 @@ mod tests {
         fn issue(&self, name: &str, until: i32) -> String {
             let organism = OrganismId(Digest::of(b"organism"));
             let identity = PeerIdentity::new(organism, Role::Operator, name).expect("a name");
-            let uri = identity.to_string().try_into().expect("a URI");
-            let mut params = CertificateParams::default();
-            params.distinguished_name = DistinguishedName::new();
-            params.subject_alt_names = vec![SanType::URI(uri)];
-            params.extended_key_usages = vec![
-                ExtendedKeyUsagePurpose::ClientAuth,
-                ExtendedKeyUsagePurpose::ServerAuth,
-            ];
+            let mut params = leaf(vec![uri(identity)]);
             params.not_after = date_time_ymd(until, 1, 1);
-            let issued = params.signed_by(&self.key, &self.authority);
-            issued.expect("a certificate").pem()
+            self.authority.sign(&params, &self.key).pem()
         }
 
         fn install(&self, certificate: &str) -> Done {

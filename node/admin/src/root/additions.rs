@@ -233,7 +233,7 @@ mod tests {
     /// An organism whose roster pins this list for the sentinel.
     fn with_list(list: &str) -> InForce {
         let mut rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
                 .expect("a mode");
         let sentinel = &mut rules.roster.sentinel;
         sentinel.builds_digest = Digest::of(list.as_bytes());
@@ -285,9 +285,8 @@ mod tests {
         assert!(known.additions.read(&rules.roster).is_err(), "known");
         let other = with_list("another list");
         assert!(changes.additions.read(&other.roster).is_err(), "not pinned");
-        let any =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-                .expect("a mode");
+        let any = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
+            .expect("a mode");
         assert!(changes.additions.read(&any.roster).is_err(), "any build");
     }
 
@@ -317,7 +316,7 @@ mod tests {
             arguments.map(|it| it.changes).expect("valid")
         };
         let mut rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
                 .expect("a mode");
         let add_two = changes("now", "new");
         let refused = add_two.additions.read(&rules.roster);

@@ -451,9 +451,8 @@ mod tests {
     #[test]
     fn drafts_new_keys_for_persons() {
         let folder = tempfile::tempdir().expect("a folder");
-        let rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-                .expect("a mode");
+        let rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
+            .expect("a mode");
         let person: SubjectId = "approver".parse().expect("a name");
         let path = folder.path().join("new.toml");
         let key = authenticator::create(&path, person.clone(), &mut world::rng()).expect("made");

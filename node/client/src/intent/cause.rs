@@ -100,7 +100,7 @@ const HINTS: [(&str, &str); 17] = [
 
 /// Whether an intent can still commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Prospect {
+pub(crate) enum Prospect {
     /// It commits once the obstacle is gone.
     Waiting,
     /// An outage has ended its ballot. The same proposal can succeed as a new intent.
@@ -111,17 +111,17 @@ pub enum Prospect {
 
 /// Why an intent has not committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cause {
+pub(crate) struct Cause {
     /// The refusal code. A newer node may report one that this build does not know.
-    pub code: String,
+    pub(crate) code: String,
     /// The cause in words. Empty if the code says all that is known.
-    pub what: String,
+    pub(crate) what: String,
     /// Whether waiting can help.
-    pub prospect: Prospect,
+    pub(crate) prospect: Prospect,
 }
 
 /// The current rules, and the current state of an intent's resource.
-pub struct Surroundings {
+pub(crate) struct Surroundings {
     pub(super) rules: InForce,
     pub(super) resource: v1::ResourceResponse,
 }
@@ -129,7 +129,7 @@ pub struct Surroundings {
 impl Surroundings {
     /// Returns `None` if no node answers in time. Call this before asking for the progress: an intent that commits
     /// changes its own surroundings, and the later progress then shows the commit.
-    pub async fn fetch(
+    pub(crate) async fn fetch(
         client: &Client,
         intent: &SovereignActionIntentV1,
         timeout: Duration,
@@ -280,7 +280,7 @@ impl Observation<'_> {
 
 impl Cause {
     /// A cause that ends the intent.
-    pub fn over(refusal: Refusal, what: impl Into<String>) -> Cause {
+    pub(crate) fn over(refusal: Refusal, what: impl Into<String>) -> Cause {
         Cause {
             code: refusal.code().to_owned(),
             what: what.into(),
@@ -294,7 +294,7 @@ impl Cause {
     }
 
     /// `None` if this build does not know the code.
-    pub fn refusal(&self) -> Option<Refusal> {
+    pub(crate) fn refusal(&self) -> Option<Refusal> {
         self.code.parse().ok()
     }
 
@@ -304,12 +304,12 @@ impl Cause {
     }
 
     /// What the reader can do.
-    pub fn hint(&self) -> Option<&'static str> {
+    pub(crate) fn hint(&self) -> Option<&'static str> {
         hint_in(&self.what).or(self.refusal().map(Refusal::hint))
     }
 
     /// The failure with which a command ends: the code, its meaning, the cause and the hint.
-    pub fn failure(&self) -> Failure {
+    pub(crate) fn failure(&self) -> Failure {
         let refusal = self.refusal();
         let refusal = refusal.map_or_else(|| self.code.clone(), |it| it.to_string());
         let text = match self.what.as_str() {

@@ -371,7 +371,7 @@ fn unexpected_leaf(event: &Event) -> Failure {
 }
 
 /// What an agent did, if the event records that.
-pub fn act(event: &MissionEventV1) -> Option<MissionActV1> {
+pub(crate) fn act(event: &MissionEventV1) -> Option<MissionActV1> {
     let MissionBasis::Command(origin) = &event.basis else {
         return None;
     };

@@ -387,7 +387,7 @@ fn is_recorded(leaf: &[u8], command: &RawCommand) -> bool {
 ///
 /// # Errors
 /// [`Failure`] if the mission is at another step, or waits for something else.
-pub async fn check_landing(
+pub(crate) async fn check_landing(
     client: &Client,
     mission: MissionNumber,
     step: Option<u64>,

@@ -382,8 +382,8 @@ mod tests {
 
     #[test]
     fn names_parties_and_places_that_do_not_exist() {
-        let rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let rules =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut brief = brief();
         assert_eq!(check_parties(&brief, &rules, &Reporter::default()), Ok(()));
         assert!(unknown_places(&brief, &rules).is_empty());
@@ -399,8 +399,8 @@ mod tests {
 
     #[test]
     fn refuses_a_step_that_no_party_can_prove() {
-        let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
-            .expect("a mode");
+        let mut rules =
+            crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         rules
             .human_keys
             .retain(|it| it.subject_id.as_str() == "deputy");

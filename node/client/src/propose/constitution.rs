@@ -261,7 +261,7 @@ mod tests {
     use super::*;
 
     fn current() -> ConstitutionV1 {
-        let made = redlatch_kit::development_genesis();
+        let made = redlatch_kit::genesis_of_init();
         made.constitution
     }
 

@@ -139,7 +139,7 @@ pub enum Lock {
 ///
 /// # Errors
 /// [`Failure`] if the folder does not exist or cannot be locked.
-pub fn lock(path: &Path, lock: Lock, reporter: &Reporter) -> Result<File, Failure> {
+pub(crate) fn lock(path: &Path, lock: Lock, reporter: &Reporter) -> Result<File, Failure> {
     let folder = File::open(path).map_err(FileError::io("read", path))?;
     let tried = match lock {
         Lock::Read => folder.try_lock_shared(),
@@ -304,7 +304,7 @@ fn bad_leaf(position: u64, event: Option<&str>, fault: &LeafFault) -> Failure {
 }
 
 /// The failure for a saved journal that is not what was saved.
-pub fn damaged(text: impl Into<String>) -> Failure {
+pub(crate) fn damaged(text: impl Into<String>) -> Failure {
     Failure::new(ExitCode::Error, text).hint(CHANGED_HINT)
 }
 
@@ -318,7 +318,7 @@ fn stored_head(folder: &TileFolder) -> Result<Note, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if the folder has none.
-pub fn size(folder: &TileFolder) -> Result<u64, Failure> {
+pub(crate) fn size(folder: &TileFolder) -> Result<u64, Failure> {
     Ok(checkpoint(&stored_head(folder)?)?.size)
 }
 
@@ -326,7 +326,7 @@ pub fn size(folder: &TileFolder) -> Result<u64, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if it is not the head of a journal.
-pub fn checkpoint(head: &Note) -> Result<Checkpoint, Failure> {
+pub(crate) fn checkpoint(head: &Note) -> Result<Checkpoint, Failure> {
     let checkpoint = Checkpoint::parse(head.text());
     checkpoint.map_err(|error| damaged(format!("the head of the journal is not valid: {error}")))
 }

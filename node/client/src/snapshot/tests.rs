@@ -41,7 +41,7 @@ fn world() -> World {
 }
 
 /// Saves the new leaves of a journal, as `snapshot save` does.
-pub fn save(folder: &TileFolder, world: &World) {
+fn save(folder: &TileFolder, world: &World) {
     try_save(folder, world, Source::Checkpoint).expect("saved");
 }
 

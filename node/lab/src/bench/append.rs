@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn proposes_a_landing_that_a_clause_decides_and_a_grant_covers() {
         let mut rules =
-            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::development_genesis())
+            redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init())
                 .expect("a mode");
         let grant = rules.grants[0].0.clone();
         let by_clause = |rules: &InForce| landing_by_clause(rules, &grant.subject_id, 0);

@@ -1,0 +1,94 @@
+//! A subject that signs its commands.
+
+use redlatch_link::exit::{ExitCode, ProcessError};
+use redlatch_types::command::RawCommand;
+use redlatch_types::records::{
+    CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, MissionCommandV1, ProposalV1,
+    WithdrawalV1,
+};
+use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
+
+use super::Stamp;
+use crate::client::request::Request;
+use crate::failure::Failure;
+
+/// An enrolled subject with its signing key.
+pub struct Signer {
+    /// The subject's enrolment record.
+    pub subject: ClientIdentityV1,
+    pub(super) key: SigningKey,
+}
+
+impl Signer {
+    /// Builds a signed FreezeIntent command.
+    pub fn freeze(&self, stamp: &Stamp, request: &Request, proposal: &ProposalV1) -> Vec<u8> {
+        let payload = Bytes(proposal.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::FreezeIntent(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed Withdraw command.
+    pub(crate) fn withdraw(
+        &self,
+        stamp: &Stamp,
+        request: &Request,
+        withdrawal: &WithdrawalV1,
+    ) -> Vec<u8> {
+        let payload = Bytes(withdrawal.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::Withdraw(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed OpenChallenge command.
+    pub(crate) fn challenge(
+        &self,
+        stamp: &Stamp,
+        request: &Request,
+        question: &ChallengeRequestV1,
+    ) -> Vec<u8> {
+        let payload = Bytes(question.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::OpenChallenge(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed command about a mission.
+    pub(crate) fn mission(
+        &self,
+        stamp: &Stamp,
+        request: &Request,
+        command: &MissionCommandV1,
+    ) -> Vec<u8> {
+        let payload = Bytes(command.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::Mission(envelope, payload).to_canonical()
+    }
+
+    /// The failure of a command that needs a repository, if the subject may use none.
+    pub(crate) fn no_repository(&self) -> Failure {
+        let subject = &self.subject.subject_id;
+        let text = format!("{subject} is enrolled for no repository");
+        Failure::new(ExitCode::Usage, text)
+            .hint("configure the key of a subject that is enrolled for the repository")
+    }
+
+    /// Signs a record as this subject.
+    pub fn seal<T: Record>(&self, scope: Scope, record: &T) -> Envelope {
+        Envelope::seal(scope, &self.key, record)
+    }
+
+    fn envelope(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> Envelope {
+        let subject = &self.subject;
+        let record = CausalEnvelopeV1 {
+            correlation_id: request.correlation(),
+            ..CausalEnvelopeV1::new(
+                request.event,
+                subject.subject_id.clone(),
+                subject.actor_kind,
+                &payload.0,
+                stamp.state_time,
+                stamp.expires_at,
+            )
+        };
+        Envelope::seal(stamp.scope, &self.key, &record)
+    }
+}

@@ -1,0 +1,237 @@
+//! Tests the client library on real processes, and the failures that the tool prints as JSON.
+
+use std::path::Path;
+use std::sync::mpsc::channel;
+use std::time::Duration;
+
+use redlatch_client::intent::Freeze;
+use redlatch_client::mission::Act;
+use redlatch_client::propose::{Change, Terms};
+use redlatch_client::{Client, ClientConfig, ExitCode, FollowUp, Progress, Refusal, Reporter};
+use redlatch_journal::IndexKey;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
+use redlatch_tests::organism::Organism;
+use redlatch_tests::process::{Answer, command};
+use redlatch_tests::{StateFolder, binary, eventually, repository};
+use redlatch_types::event::Event;
+use redlatch_types::records::{CausalEnvelopeV1, MissionActV1, MissionBasis, MissionCommandV1};
+use redlatch_types::{Canonical, EventId, MissionNumber};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+/// The client of a subject, and the runtime for its calls.
+fn open(organism: &Path, subject: &str) -> (Client, Runtime) {
+    let runtime = Runtime::new().expect("a runtime");
+    let file = organism.join("clients").join(subject).join("client.toml");
+    let config = ClientConfig::read(&file).expect("a valid file");
+    let client = runtime.block_on(async { Client::open(config) });
+    (
+        client.expect("valid keys").with_deadline(STEP_TIMEOUT),
+        runtime,
+    )
+}
+
+fn freeze(branch: &str) -> Freeze {
+    Freeze {
+        repo: "demo".parse().expect("a name"),
+        reference: branch.to_owned(),
+        old: String::new(),
+        new: "a".repeat(40),
+        executor: None,
+        ttl: 3_600,
+        event_id: None,
+    }
+}
+
+/// The failure in an answer of the tool. It must say the same as the exit code and standard error.
+#[track_caller]
+fn failure(answer: &Answer) -> Value {
+    let error = answer.json()["error"].clone();
+    assert_eq!(error["exit_code"], json!(answer.code), "{answer:#?}");
+    let cause = error["cause"].as_str().expect("a cause");
+    assert!(
+        answer.err.contains(&format!("error: {cause}")),
+        "{answer:#?}"
+    );
+    error
+}
+
+#[test]
+fn the_example_lands_a_commit_and_a_stop_refuses_the_next_one() {
+    let organism = Organism::start("library");
+    let (author, folder) = (organism.author("example"), organism.organism_folder());
+    let work = organism.path("work/example");
+    let land = |commit: &str| {
+        let mut example = command(&binary("examples/land"));
+        example
+            .arg(folder.join("clients/agent/client.toml"))
+            .arg(organism.bare());
+        example.args(["example", "HEAD", &author.attest(commit)]);
+        Answer::of(example.current_dir(&work))
+    };
+    let commit = author.commit("first");
+    let landed = land(&commit);
+    landed.assert_exit(0, &["committed       marker"]);
+    assert!(
+        landed.out.starts_with(&format!("landed {commit}")),
+        "{landed:#?}"
+    );
+    assert_eq!(author.head(), Some(commit.clone()));
+
+    // A check that does not pass has an answer and a failure, in one object.
+    let receipt = organism.path("failed.receipt");
+    let check = [
+        "--repo",
+        &work,
+        "--commit",
+        "HEAD",
+        "--command",
+        "false",
+        "--out",
+        &receipt,
+    ];
+    let failed = author.tool(&[&["-o", "json", "gate", "attest"], &check[..]].concat());
+    assert_eq!(failed.json()["verdict"], "failed", "{failed:#?}");
+    assert_eq!(failure(&failed)["code"], "error");
+
+    let raise = [
+        "red",
+        "raise",
+        "--scope",
+        "everything",
+        "--reason",
+        "a test",
+    ];
+    organism.tool(&raise).assert_exit(0, &[]);
+    eventually("the RED is latched", STEP_TIMEOUT, || {
+        organism.last_leaf("red_latched")
+    });
+    let second = author.commit("second");
+    land(&second).assert_exit(1, &["code: Refused", "refusal: Some("]);
+    let error = failure(&author.land(&second, 60));
+    let code = error["code"].as_str().expect("a code");
+    assert!(code.parse::<Refusal>().is_ok(), "{error}");
+    assert_eq!(error["retry_is_safe"], false);
+    assert!(
+        error["hint"].is_string() && error["event_id"].is_string(),
+        "{error}"
+    );
+    assert_eq!(author.head(), Some(commit));
+}
+
+#[test]
+fn one_client_serves_concurrent_calls_and_returns_values() {
+    let cluster = Cluster::start("library-calls");
+    let (client, runtime) = open(&cluster.organism_folder(), "agent");
+    let calls = [0, 1, 2, 3].map(|number| {
+        let client = client.clone();
+        runtime.spawn(async move { client.freeze(&freeze(&format!("b{number}"))).await })
+    });
+    let frozen = calls.map(|it| runtime.block_on(it).expect("no panic").expect("frozen"));
+    let live = runtime.block_on(client.intents()).expect("a list").answer;
+    for it in &frozen {
+        let intent = it.intent.to_string();
+        assert!(
+            live.intents.iter().any(|it| it.intent == intent),
+            "{live:?}"
+        );
+    }
+
+    let (sender, reported) = channel();
+    let client = client.with_reporter(Reporter::new(move |it| drop(sender.send(it))));
+    let first = runtime
+        .block_on(client.freeze(&freeze("b4")))
+        .expect("frozen");
+    assert!(
+        reported
+            .try_iter()
+            .any(|it| it == Progress::EventId(first.event_id))
+    );
+    let other = Freeze {
+        event_id: Some(first.event_id),
+        ..freeze("b5")
+    };
+    let refused = runtime
+        .block_on(client.freeze(&other))
+        .expect_err("another request");
+    assert_eq!(refused.refusal, Some(Refusal::IdempotencyConflict));
+    assert_eq!(refused.event_id, Some(first.event_id));
+
+    let (operator, runtime) = open(&cluster.organism_folder(), "operator");
+    let change = Change::RevokeSubject("runner".parse().expect("a name"));
+    let proposed = runtime.block_on(operator.propose(&change, Terms::default()));
+    let proposed = proposed.expect("frozen");
+    let next = proposed.next.expect("persons decide");
+    assert!(matches!(next, FollowUp::Approve { intent, .. } if intent == proposed.answer.intent));
+}
+
+#[test]
+fn a_call_that_uses_up_its_deadline_leaves_the_next_call_its_own() {
+    let mut cluster = Cluster::start("library-deadline");
+    let (client, runtime) = open(&cluster.organism_folder(), "agent");
+    let client = client.with_deadline(Duration::from_secs(2));
+    cluster.kill_all();
+    let late = runtime
+        .block_on(client.intents())
+        .expect_err("no node runs");
+    assert_eq!(late.code, ExitCode::Unavailable);
+    assert!(late.is_retry_safe());
+    let error = failure(&cluster.tool(&["--deadline", "1", "intent", "list"]));
+    assert_eq!(
+        (&error["code"], &error["retry_is_safe"]),
+        (&json!("unavailable"), &json!(true))
+    );
+    assert_eq!(
+        failure(&cluster.tool(&["land", "--no-such-option"]))["code"],
+        "usage"
+    );
+    cluster.start_all();
+    eventually("the same client gets an answer", STEP_TIMEOUT, || {
+        runtime.block_on(client.intents()).ok()
+    });
+}
+
+/// Event id and act of the command that led to an event of mission m1. `None` after its last event.
+async fn command_of(client: &Client, head: u64) -> Option<Option<(EventId, MissionActV1)>> {
+    let at = At::IndexKey(IndexKey::Mission(MissionNumber(1), head).to_bytes());
+    let (_, leaf) = client.nodes.leaf(at, STEP_TIMEOUT).await.ok()?;
+    let Ok(Event::Mission(event)) = Event::from_canonical(&leaf) else {
+        panic!("event {head} is not of a mission");
+    };
+    let MissionBasis::Command(origin) = event.basis else {
+        return Some(None);
+    };
+    let envelope = CausalEnvelopeV1::from_canonical(&origin.envelope.body.0).expect("valid");
+    let command = MissionCommandV1::from_canonical(&origin.payload.0).expect("valid");
+    Some(Some((envelope.event_id, command.act)))
+}
+
+/// The tool of commit 7760cd70 has completed mission m1 in this archive.
+#[test]
+fn a_repeat_with_an_event_id_of_the_second_release_gets_its_first_outcome() {
+    let folder = StateFolder::new("library-released");
+    let archive = repository().join("tests/released/7760cd70/missions.tar.gz");
+    let mut tar = command(Path::new("tar"));
+    Answer::of(tar.arg("-xzf").arg(archive).arg("-C").arg(folder.path())).assert_exit(0, &[]);
+    let organism = Organism::start_earlier(folder);
+    let (client, runtime) = open(&organism.organism_folder(), "agent");
+    let commands = (1..).map_while(|head| runtime.block_on(command_of(&client, head)));
+    let Some((event, MissionActV1::Complete(notes))) = commands.flatten().last() else {
+        panic!("the last command of m1 must complete it");
+    };
+    let notes: Vec<String> = notes.iter().map(ToString::to_string).collect();
+    let repeat =
+        |act: Act| runtime.block_on(client.act_on_mission(MissionNumber(1), &act, Some(event)));
+    let first = repeat(Act::Complete(notes.clone())).expect("the first outcome");
+    assert_eq!(first.result, "completed");
+    let other = repeat(Act::CancelDraft).expect_err("another request");
+    assert_eq!(other.refusal, Some(Refusal::IdempotencyConflict));
+
+    let event = event.to_string();
+    let mut close = vec!["mission", "close", "m1", "--event-id", &event];
+    close.extend(notes.iter().flat_map(|it| ["--note", it]));
+    let again = organism.tool_as("agent", &[], &close);
+    again.assert_exit(0, &["sent before"]);
+    assert_eq!(again.json()["head"], first.head.to_string());
+}
