@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks that everything for a build is installed. `make demo`, `make test` and `.ci/run` begin with this script. With
 # --tests it also checks for the programs that tests run: Chromium for the console, `ip` for the hosts of the founding
-# test, git-lfs and curl.
+# test, git-lfs, curl and OpenSSH.
 #
 # If nothing is missing, it prints nothing, changes nothing and exits with 0. If packages are missing, root
 # installs them with apt-get; other users get the command to run, and exit code 2. The script never installs Rust:
@@ -13,7 +13,7 @@ packages="build-essential git libclang-dev"
 needs_tests=false
 if [ "${1:-}" = --tests ]; then
     needs_tests=true
-    packages="$packages chromium iproute2 git-lfs curl ca-certificates"
+    packages="$packages chromium iproute2 git-lfs curl ca-certificates openssh-client openssh-server"
 fi
 install_line="apt-get install -y $packages"
 
@@ -51,7 +51,7 @@ missing_packages() {
     has_libclang || echo libclang
     if [ "$needs_tests" = true ]; then
         has_chromium || echo chromium
-        for tool in ip git-lfs curl update-ca-certificates; do
+        for tool in ip git-lfs curl update-ca-certificates ssh sshd; do
             PATH="$PATH:/usr/sbin" command -v "$tool" >/dev/null 2>&1 || echo "$tool"
         done
     fi
@@ -63,6 +63,10 @@ install_packages() {
         exit 2
     fi
     export DEBIAN_FRONTEND=noninteractive
+    if [ "$needs_tests" = true ] && [ ! -x /usr/sbin/sshd ]; then
+        echo "prerequisites: the tests need sshd, but no ssh service. To allow one, delete /etc/ssh/sshd_not_to_be_run."
+        install -D -m 644 /dev/null /etc/ssh/sshd_not_to_be_run
+    fi
     apt-get update
     $install_line
     local still
@@ -95,3 +99,7 @@ if [ -n "$(missing_packages)" ]; then
     install_packages
 fi
 check_rust
+if [ "$needs_tests" = true ] && [ "$(id -u)" -eq 0 ]; then
+    # As root, sshd needs this folder. Only its service creates it.
+    mkdir -p /run/sshd
+fi

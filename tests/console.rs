@@ -1,14 +1,13 @@
 //! Persons enrol passkeys and decide in a real browser, on pages of `redlatch console`. The
 //! browser's authenticators are virtual, and everything else is real.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use redlatch_tests::browser::{Authenticator, Browser, Page};
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
-use redlatch_tests::eventually;
 use redlatch_tests::organism::Organism;
-use redlatch_tests::process::{Process, command};
-use redlatch_tests::{StateFolder, binary};
+use redlatch_tests::process::{Answer, Process, command};
+use redlatch_tests::{StateFolder, binary, eventually};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -55,6 +54,38 @@ impl Console {
         let status = self.process.wait("the console stops");
         assert_eq!(status.code(), Some(0), "{}", self.process.output());
     }
+}
+
+/// The address of the person's own computer. The console's host is 127.0.0.1, with the same port.
+const LAPTOP: &str = "127.0.0.2";
+
+/// Starts `ssh -L` from the person's computer to the console's host. The ssh server listens on no port: ssh starts it.
+fn forward(folder: &StateFolder, port: u16) -> Process {
+    let key = folder.path().join("ssh-key").display().to_string();
+    let create = ["-q", "-t", "ed25519", "-N", "", "-f", &key];
+    Answer::of(command(Path::new("ssh-keygen")).args(create)).assert_exit(0, &[]);
+    let server = format!(
+        "/usr/sbin/sshd -i -f /dev/null -h {key} -o AuthorizedKeysFile={key}.pub -o StrictModes=no -o UsePAM=yes"
+    );
+    let mut ssh = command(Path::new("ssh"));
+    ssh.args(["-v", "-N", "-F", "none", "-i", &key]);
+    for option in [
+        &format!("ProxyCommand={server}"),
+        "BatchMode=yes",
+        "ExitOnForwardFailure=yes",
+        "StrictHostKeyChecking=no",
+        "UserKnownHostsFile=/dev/null",
+    ] {
+        ssh.args(["-o", option]);
+    }
+    ssh.args(["-L", &format!("{LAPTOP}:{port}:localhost:{port}"), "host"]);
+    let ssh = Process::start(&mut ssh, &folder.path().join("ssh.log"));
+    eventually("ssh forwards the port", STEP_TIMEOUT, || {
+        ssh.output()
+            .contains("Local forwarding listening")
+            .then_some(())
+    });
+    ssh
 }
 
 /// An organism in which persons decide landings.
@@ -172,7 +203,12 @@ fn open_waiting_intent(page: &Page<'_>, console: &Console) {
 #[test]
 fn a_person_decides_and_stops_in_a_browser() {
     let fixture = Fixture::start();
-    let browser = Browser::start();
+    // The person enrols and decides through `ssh -L`. The second console is on the browser's own computer.
+    let ssh = forward(&fixture.folder, fixture.port);
+    let port = fixture.port;
+    let browser = Browser::start_with(&[&format!(
+        "--host-resolver-rules=MAP localhost:{port} {LAPTOP}:{port}"
+    )]);
     let page = browser.page();
     let [phone, laptop] = fixture.enrol(&page);
     let console = fixture.console(fixture.port);
@@ -181,6 +217,7 @@ fn a_person_decides_and_stops_in_a_browser() {
     let laptop = a_person_answers_about_a_mission(&fixture.organism, &page, &console, &laptop);
     a_person_declines(&fixture, &page, &console, &laptop);
     let intent = each_refusal_says_why(&fixture, &page, &console, &phone);
+    assert!(ssh.output().contains("direct-tcpip"), "{}", ssh.output());
     // The port differs from that of the first console, which still runs.
     let other_port = free_port();
     console.stop();

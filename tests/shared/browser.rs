@@ -82,9 +82,14 @@ impl Browser {
     /// # Panics
     /// If no Chromium is installed.
     pub fn start() -> Browser {
+        Browser::start_with(&[])
+    }
+
+    /// Like [`Browser::start`], with more options for Chromium.
+    pub fn start_with(options: &[&str]) -> Browser {
         // Chromium's sandbox does not start as root.
         let has_sandbox = !rustix::process::geteuid().is_root();
-        Browser::launch(Command::new("sh"), has_sandbox)
+        Browser::launch(Command::new("sh"), has_sandbox, options)
     }
 
     /// Starts the browser by a command that runs its arguments elsewhere, for example in another
@@ -94,10 +99,10 @@ impl Browser {
     /// If no Chromium is installed.
     pub fn start_by(mut elsewhere: Command) -> Browser {
         elsewhere.arg("sh");
-        Browser::launch(elsewhere, false)
+        Browser::launch(elsewhere, false, &[])
     }
 
-    fn launch(mut command: Command, has_sandbox: bool) -> Browser {
+    fn launch(mut command: Command, has_sandbox: bool, options: &[&str]) -> Browser {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let folders: Vec<_> = std::env::split_paths(&path).collect();
         let candidates = NAMES
@@ -109,7 +114,7 @@ impl Browser {
             .expect("Chromium is missing: run deploy/prerequisites.sh --tests");
         let profile = StateFolder::new("browser");
         command.args(["-c", CONNECT_PIPES, "sh"]).arg(program);
-        command.args(ARGUMENTS);
+        command.args(ARGUMENTS).args(options);
         if !has_sandbox {
             command.arg("--no-sandbox");
         }
