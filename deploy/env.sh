@@ -1,5 +1,5 @@
 # Sets the target directory, the toolchain and the repository root for every script and Makefile recipe, which
-# source this file. It only sets variables: CARGO_TARGET_DIR, REDLATCH_ROOT, CXX, PATH and RUSTUP_TOOLCHAIN.
+# source this file. It only sets variables: CARGO_TARGET_DIR, REDLATCH_ROOT, CXX, PATH, RUSTC_WRAPPER and RUSTUP_TOOLCHAIN.
 # It does not install or build anything, and does not change the working directory.
 
 REDLATCH_ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)"
@@ -13,6 +13,9 @@ export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.ca
 if [ -z "${CXX:-}" ]; then
     export CXX=grouping-c++ PATH="$PATH:$REDLATCH_ROOT/deploy/compiler"
 fi
+
+# A wrapper that the caller has chosen, such as sccache, stays.
+export RUSTC_WRAPPER="${RUSTC_WRAPPER:-$REDLATCH_ROOT/deploy/compiler/quick-tests}"
 
 # Prints the compiler version that rust-toolchain.toml names.
 redlatch_pinned_rust() {

@@ -10,14 +10,21 @@ cd "$REDLATCH_ROOT"
 # redlatch-sim exists only in the simulated world: deploy/sim.sh builds and tests it.
 real=(--workspace --exclude redlatch-sim)
 
+# Runs one phase, and prints its time.
+phase() {
+    local began=$SECONDS
+    "${@:2}"
+    echo "test: $1 took $((SECONDS - began)) s"
+}
+
 # One command for binaries and tests: both then use the same features, and nothing is compiled twice.
-cargo build "${real[@]}" --bins --tests
+phase "the build" cargo build "${real[@]}" --bins --tests --examples
 if cargo nextest --version >/dev/null 2>&1; then
-    cargo nextest run "${real[@]}"
-    cargo test "${real[@]}" --doc --quiet
+    phase "the ordinary tests" cargo nextest run "${real[@]}"
+    phase "the documentation tests" cargo test "${real[@]}" --doc --quiet
 else
-    cargo test "${real[@]}"
+    phase "the ordinary tests" cargo test "${real[@]}"
 fi
-"$here/check-packages.sh"
-"$here/cross.sh"
-"$here/sim.sh"
+phase "the packages" "$here/check-packages.sh"
+phase "the other implementations" "$here/cross.sh"
+phase "the simulated world" "$here/sim.sh"

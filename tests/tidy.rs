@@ -6,6 +6,7 @@
 //!   crates     dependencies, pure crates, refused packages, lints      (from Cargo's output)
 //!   topics     the top-level modules of a crate import each other in no circle
 //!   compiler   the groups of RocksDB's files contain each file once
+//!   file_times a fresh clone reuses only what the last run has built from the same files
 //!   sources    opening comments, words banned in cores, one signature check, nonces
 //!   laptops    only the platform module names a system; service modules come from their own crate
 //!   leftovers  unfinished notes and paths of one machine
@@ -38,6 +39,8 @@ mod documents;
 
 #[path = "tidy/faults.rs"]
 mod faults;
+#[path = "tidy/file_times.rs"]
+mod file_times;
 #[path = "tidy/finding.rs"]
 mod finding;
 #[path = "tidy/invariants.rs"]

@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Lets a fresh clone reuse the crates that the last run of `.ci/run` has built. Cargo compares the times of files, and a
+# clone gives every file a new time. Works on the repository in the current folder.
+#
+#   deploy/file-times.sh record     at the end of a run: stores the content id and the time of each file
+#   deploy/file-times.sh restore    at the start: gives unchanged files their stored time, and all others the current one
+#
+# `restore` changes nothing if anything has built since, or if the clone is in another place: tests contain its path.
+set -euo pipefail
+stored="${CARGO_TARGET_DIR:?}/file-times"
+
+# Prints the content id and the path of each file.
+contents() {
+    local paths
+    paths="$(git ls-files --cached --others --exclude-standard | while read -r path; do [ ! -f "$path" ] || echo "$path"; done)"
+    paste <(git hash-object --no-filters --stdin-paths <<< "$paths") <(echo "$paths")
+}
+
+case "${1:-}" in
+    record)
+        files="$(contents)"
+        { pwd -P; paste <(cut -f2 <<< "$files" | xargs -d '\n' stat -c %.9Y) <(echo "$files"); } > "$stored"
+        ;;
+    restore)
+        if [ ! -f "$stored" ] || [ "$(head -n 1 "$stored")" != "$(pwd -P)" ] ||
+            [ -n "$(find "$CARGO_TARGET_DIR" -path '*/.fingerprint/*' -newer "$stored" -print -quit)" ]; then
+            echo "file-times: none are stored for this build"
+            exit 0
+        fi
+        contents | awk -F '\t' 'NR == FNR { time[$2, $3] = "@" $1; next } { print (($1, $2) in time ? time[$1, $2] : "now") "\t" $2 }' "$stored" - |
+            while IFS=$'\t' read -r time path; do touch --date="$time" "$path"; done
+        ;;
+    *)
+        echo "file-times: say record or restore" >&2
+        exit 2
+        ;;
+esac

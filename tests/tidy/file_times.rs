@@ -1,0 +1,61 @@
+//! Tests `deploy/file-times.sh`. A wrong time would make `.ci/run` test an earlier build.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+
+fn set_time(path: &Path, time: SystemTime) {
+    let file = File::open(path).expect("the file exists");
+    file.set_modified(time).expect("the file is ours");
+}
+
+#[test]
+fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
+    let place = tempfile::tempdir().expect("a folder");
+    let [clone, target] = ["clone", "target"].map(|it| place.path().join(it));
+    let fingerprints = target.join("debug/.fingerprint");
+    fs::create_dir_all(&fingerprints).expect("writable");
+    let init = Command::new("git")
+        .args(["init", "-q"])
+        .arg(&clone)
+        .status();
+    assert!(init.expect("git starts").success());
+    let script = |verb: &str| {
+        let mut script = Command::new(redlatch_tests::repository().join("deploy/file-times.sh"));
+        script
+            .arg(verb)
+            .current_dir(&clone)
+            .env("CARGO_TARGET_DIR", &target);
+        let output = script.output().expect("the script starts");
+        assert!(output.status.success(), "{output:?}");
+    };
+    let earlier = SystemTime::UNIX_EPOCH + Duration::new(1_000_000_000, 5);
+    let has_earlier_time = |name: &str| {
+        let time = clone.join(name).metadata().and_then(|it| it.modified());
+        time.expect("the file exists") == earlier
+    };
+    let write = |name: &str, text: &str, time| {
+        fs::write(clone.join(name), text).expect("writable");
+        set_time(&clone.join(name), time);
+    };
+    write("same", "1", earlier);
+    write("changed", "1", earlier);
+    script("record");
+
+    write("same", "1", SystemTime::now());
+    write("changed", "2", earlier);
+    write("new", "1", earlier);
+    script("restore");
+    assert_eq!(
+        ["same", "changed", "new"].map(has_earlier_time),
+        [true, false, false]
+    );
+
+    // Another checkout has built other sources into the target directory.
+    write("same", "1", SystemTime::now());
+    fs::write(fingerprints.join("crate"), "").expect("writable");
+    set_time(&target.join("file-times"), earlier);
+    script("restore");
+    assert!(!has_earlier_time("same"));
+}
