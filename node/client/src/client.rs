@@ -30,7 +30,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{
-    Canonical, Digest, EventId, NodeId, Record, Refusal, Scope, Signed, SigningKey, proven,
+    Canonical, Digest, EventId, NodeId, Refusal, Scope, Signed, SigningKey, proven,
 };
 
 use crate::authenticator;

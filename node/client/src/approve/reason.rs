@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::intent::watch::failure_of_code;
 
 /// The failure for an answer that the leader refused. `key` has signed the answer.
-pub fn failure(response: &v1::SupportResponse, key: &HumanKeyId) -> Failure {
+pub(crate) fn failure(response: &v1::SupportResponse, key: &HumanKeyId) -> Failure {
     let mut failure = failure_of_code(&response.refusal);
     let Some((code, _)) = response.reason.split_once(": ") else {
         return failure;

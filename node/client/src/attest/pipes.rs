@@ -155,7 +155,7 @@ fn passes_a_pipe_on(words: &[&str]) -> bool {
 ///
 /// # Errors
 /// [`Failure`] that says how to write the command.
-pub fn check_passable(line: &str) -> Result<(), Failure> {
+pub(crate) fn check_passable(line: &str) -> Result<(), Failure> {
     pipes(line)?;
     let is_silent = |words: &Vec<&str>| {
         matches!(

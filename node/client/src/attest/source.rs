@@ -10,7 +10,7 @@ use crate::git::{Git, GitError, ObjectFormat, ObjectId, full_ref};
 use crate::progress::{Progress, Reporter};
 
 /// The folder of a repository on this machine. `None` for a remote repository, and for a missing one.
-pub fn folder(repo: &str) -> Option<PathBuf> {
+pub(crate) fn folder(repo: &str) -> Option<PathBuf> {
     let path = Path::new(repo.strip_prefix("file://").unwrap_or(repo));
     path.canonicalize().ok().filter(|it| it.is_dir())
 }
@@ -19,7 +19,7 @@ pub fn folder(repo: &str) -> Option<PathBuf> {
 ///
 /// # Errors
 /// [`Failure`] for an abbreviated id, and for a name that the repository does not have.
-pub fn commit(
+pub(crate) fn commit(
     text: &str,
     repo: &str,
     reporter: &Reporter,
@@ -69,7 +69,7 @@ fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if git cannot read the repository.
-pub fn refs(repo: &str, patterns: &[String]) -> Result<Vec<(String, String)>, Failure> {
+pub(crate) fn refs(repo: &str, patterns: &[String]) -> Result<Vec<(String, String)>, Failure> {
     let mut arguments = vec!["ls-remote", "--end-of-options", repo];
     arguments.extend(patterns.iter().map(String::as_str));
     let listed = Git::in_folder(Path::new("."))

@@ -1,6 +1,6 @@
 //! A subject that signs its commands.
 
-use redlatch_link::exit::{ExitCode, ProcessError};
+use redlatch_link::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
     CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, MissionCommandV1, ProposalV1,
@@ -28,12 +28,7 @@ impl Signer {
     }
 
     /// Builds a signed Withdraw command.
-    pub(crate) fn withdraw(
-        &self,
-        stamp: &Stamp,
-        request: &Request,
-        withdrawal: &WithdrawalV1,
-    ) -> Vec<u8> {
+    pub fn withdraw(&self, stamp: &Stamp, request: &Request, withdrawal: &WithdrawalV1) -> Vec<u8> {
         let payload = Bytes(withdrawal.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Withdraw(envelope, payload).to_canonical()
@@ -64,7 +59,7 @@ impl Signer {
     }
 
     /// The failure of a command that needs a repository, if the subject may use none.
-    pub(crate) fn no_repository(&self) -> Failure {
+    pub fn no_repository(&self) -> Failure {
         let subject = &self.subject.subject_id;
         let text = format!("{subject} is enrolled for no repository");
         Failure::new(ExitCode::Usage, text)

@@ -68,7 +68,7 @@ fn try_save(folder: &TileFolder, world: &World, source: Source<'_>) -> Result<()
 }
 
 /// A new folder with this journal.
-pub fn saved(world: &World) -> (TempDir, TileFolder) {
+pub(crate) fn saved(world: &World) -> (TempDir, TileFolder) {
     let place = tempfile::tempdir().expect("a folder");
     let folder = TileFolder::new(place.path());
     save(&folder, world);
