@@ -166,6 +166,43 @@ fn one_client_serves_concurrent_calls_and_returns_values() {
     assert!(matches!(next, FollowUp::Approve { intent, .. } if intent == proposed.answer.intent));
 }
 
+/// Compiles only if a task on another thread can make each call.
+#[expect(dead_code, reason = "compiling it is the check")]
+fn calls_can_move_between_threads(client: &Client) {
+    fn any<T>() -> T {
+        unreachable!("the function only has to compile")
+    }
+    fn send(_: impl Future + Send) {}
+    send(client.land(any()));
+    send(client.withdraw(any(), any(), any()));
+    send(client.intent(any()));
+    send(client.intents());
+    send(client.propose(any(), any()));
+    send(client.approve(any(), |_: &_, _: &_| Ok(true)));
+    send(client.decline(any(), |_: &_, _: &_| Ok(true)));
+    send(client.propose_mission(any()));
+    send(client.act_on_mission(any(), any(), any()));
+    send(client.answer_mission(any(), |_| Ok(true)));
+    send(client.next_step(any()));
+    send(client.mission(any()));
+    send(client.missions());
+    send(client.export_missions(any()));
+    send(client.claim_effect(any()));
+    send(client.report_effect(any()));
+    send(client.raise_red(any()));
+    send(client.report_readings(any()));
+    send(client.stops());
+    send(client.status());
+    send(client.governance());
+    send(client.constitution());
+    send(client.key_status());
+    send(client.raise_level());
+    send(client.receipt(any(), any()));
+    send(async { client.leaves(any(), any()).await?.next().await });
+    send(client.save(any()));
+    send(client.update_trust_policy(any()));
+}
+
 #[test]
 fn a_call_that_uses_up_its_deadline_leaves_the_next_call_its_own() {
     let mut cluster = Cluster::start("library-deadline");

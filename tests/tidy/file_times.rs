@@ -43,7 +43,7 @@ fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
     write("changed", "1", earlier);
     script("record");
 
-    write("same", "1", SystemTime::now());
+    write("same", "1", earlier + Duration::from_secs(1));
     write("changed", "2", earlier);
     write("new", "1", earlier);
     script("restore");
@@ -53,7 +53,7 @@ fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
     );
 
     // Another checkout has built other sources into the target directory.
-    write("same", "1", SystemTime::now());
+    write("same", "1", earlier + Duration::from_secs(1));
     fs::write(fingerprints.join("crate"), "").expect("writable");
     set_time(&target.join("file-times"), earlier);
     script("restore");
