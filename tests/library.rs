@@ -4,9 +4,11 @@ use std::path::Path;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use redlatch_client::in_force::InForce;
 use redlatch_client::intent::Freeze;
 use redlatch_client::mission::Act;
-use redlatch_client::propose::{Change, Terms};
+use redlatch_client::propose::{Change, Terms, propose_action};
+use redlatch_client::request::Content;
 use redlatch_client::{Client, ClientConfig, ExitCode, FollowUp, Progress, Refusal, Reporter};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
@@ -15,8 +17,10 @@ use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, command};
 use redlatch_tests::{StateFolder, binary, eventually, repository};
 use redlatch_types::event::Event;
-use redlatch_types::records::{CausalEnvelopeV1, MissionActV1, MissionBasis, MissionCommandV1};
-use redlatch_types::{Canonical, EventId, MissionNumber};
+use redlatch_types::records::{
+    ActionPayload, CausalEnvelopeV1, MissionActV1, MissionBasis, MissionCommandV1, SubjectPayload,
+};
+use redlatch_types::{Canonical, EventId, MissionNumber, SigningKey};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -164,6 +168,26 @@ fn one_client_serves_concurrent_calls_and_returns_values() {
     let proposed = proposed.expect("frozen");
     let next = proposed.next.expect("persons decide");
     assert!(matches!(next, FollowUp::Approve { intent, .. } if intent == proposed.answer.intent));
+    runtime.block_on(the_tool_accepts_the_digest_of_its_command_line(
+        &cluster, &operator,
+    ));
+}
+
+/// Commit 7760cd70 stored a digest of every option that was given, also of one with its default value.
+async fn the_tool_accepts_the_digest_of_its_command_line(cluster: &Cluster, operator: &Client) {
+    let key = SigningKey::from_seed([7; 32]).public_key().to_string();
+    let given = Content::of("propose subject enrol")
+        .text("subject", "a")
+        .text("key", &key)
+        .text("kind", "agent");
+    let payload = SubjectPayload::Revoke("gate".parse().expect("a name"));
+    let action = async |_: &InForce| Ok((ActionPayload::SubjectChange(Box::new(payload)), None));
+    let first = propose_action(operator, given, action, Terms::default()).await;
+    let first = first.expect("frozen").answer;
+    let event = first.event_id.to_string();
+    let enrol = ["propose", "subject", "enrol", "a", "--key", &key];
+    let again = cluster.ask(&[&enrol[..], &["--kind", "agent", "--event-id", &event]].concat());
+    assert_eq!(again["intent"], first.intent.to_string());
 }
 
 /// Compiles only if a task on another thread can make each call.
