@@ -22,7 +22,8 @@ cargo build --profile sim "${simulated[@]}" --bins --tests
 echo "simulated suite: built in $((SECONDS - began)) s"
 began=$SECONDS
 if cargo nextest --version >/dev/null 2>&1; then
-    cargo nextest run --cargo-profile sim "${simulated[@]}"
+    # These tests never wait, so more of them than cores would only bring each nearer to its time limit.
+    cargo nextest run --test-threads num-cpus --cargo-profile sim "${simulated[@]}"
 else
     cargo test --profile sim "${simulated[@]}"
 fi
