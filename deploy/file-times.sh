@@ -9,11 +9,17 @@
 set -euo pipefail
 stored="${CARGO_TARGET_DIR:?}/file-times"
 
-# Prints the content id and the path of each file.
+# Prints the content id and the path of each file, and the names in each folder with its path. A build script can watch
+# a folder, whose time changes with its names.
 contents() {
     local paths
     paths="$(git ls-files --cached --others --exclude-standard | while read -r path; do [ ! -f "$path" ] || echo "$path"; done)"
     paste <(git hash-object --no-filters --stdin-paths <<< "$paths") <(echo "$paths")
+    awk '{ for (path = $0; match(path, "/[^/]*$") && !seen[path]++; path = folder) {
+             folder = substr(path, 1, RSTART - 1)
+             names[folder] = names[folder] substr(path, RSTART)
+         } }
+         END { for (folder in names) print names[folder] "\t" folder }' <<< "$paths"
 }
 
 case "${1:-}" in

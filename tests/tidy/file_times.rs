@@ -41,12 +41,22 @@ fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
     };
     write("same", "1", earlier);
     write("changed", "1", earlier);
+    for folder in ["kept", "shrunk"] {
+        fs::create_dir(clone.join(folder)).expect("writable");
+        for name in ["a", "b"] {
+            write(&format!("{folder}/{name}"), "1", earlier);
+        }
+        set_time(&clone.join(folder), earlier);
+    }
     script("record");
 
     write("same", "1", earlier + Duration::from_secs(1));
     write("changed", "2", earlier);
     write("new", "1", earlier);
+    set_time(&clone.join("kept"), earlier + Duration::from_secs(1));
+    fs::remove_file(clone.join("shrunk/b")).expect("it is there");
     script("restore");
+    assert_eq!(["kept", "shrunk"].map(has_earlier_time), [true, false]);
     assert_eq!(
         ["same", "changed", "new"].map(has_earlier_time),
         [true, false, false]
