@@ -82,7 +82,7 @@ pub enum Step {
     Frozen(IntentDigest),
     /// A person has declined it: who, and why. Other persons can still approve it.
     Declined(String),
-    /// It is decided: by whom.
+    /// It is decided. The text names the authority.
     Authorized(String),
     /// Its transaction is prepared.
     Prepared(TransactionId),

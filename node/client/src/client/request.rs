@@ -130,7 +130,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// A request that nobody can repeat with `--event-id`.
+    /// A request whose event id is not reported, so it cannot be repeated.
     pub fn unrepeatable() -> Request {
         let event = random();
         Request {
