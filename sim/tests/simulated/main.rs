@@ -12,3 +12,4 @@ mod scenarios;
 mod shown;
 mod support;
 mod tool;
+mod transport;

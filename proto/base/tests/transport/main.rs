@@ -1,6 +1,6 @@
 //! Tests the transport over real sockets: who is admitted, who is rejected, and what strangers cannot break.
 //!
-//! A simulation has no TLS: see `tests/simulated.rs`.
+//! A simulation has no TLS: see `sim/tests/simulated/transport.rs`.
 
 #![cfg(not(madsim))]
 

@@ -1,14 +1,12 @@
 //! Tests the transport in a simulation: it admits, rejects and names callers like the real one.
 
-#![cfg(madsim)]
-
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
-use redlatch_base::transport::{
+use redlatch_link::transport::{
     Credentials, Dialer, Limits, Link, Listener, Routes, caller, serve,
 };
-use redlatch_base::{PeerIdentity, Role};
+use redlatch_link::{PeerIdentity, Role};
 use redlatch_types::{Digest, OrganismId};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::{BoxFuture, BoxMessage, BoxMessageStream, Service};
@@ -93,7 +91,7 @@ fn applies_the_admission_rule_of_the_real_transport() {
                 match ask(&served).await {
                     Ok(name) => break name,
                     Err(_) => {
-                        redlatch_base::world::sleep(std::time::Duration::from_millis(10)).await
+                        redlatch_link::world::sleep(std::time::Duration::from_millis(10)).await
                     }
                 }
             };
@@ -121,7 +119,7 @@ fn randomness_comes_from_the_seed() {
             madsim::runtime::Runtime::with_seed_and_config(seed, madsim::Config::default());
         runtime.block_on(async {
             use rand_core::RngCore;
-            redlatch_base::world::rng().next_u64()
+            redlatch_link::world::rng().next_u64()
         })
     };
     assert_eq!(draw(7), draw(7));
