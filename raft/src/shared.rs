@@ -28,7 +28,7 @@ use crate::leader::leader_complaints::LeaderComplaints;
 use crate::leader::proposal_queues::Queues;
 use crate::log::config::{Membership, Raft};
 use crate::log::log_store::LogStore;
-use crate::members::membership::{Seats, Step};
+use crate::members::membership::{Seats, Step, is_in_every_majority};
 use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
 use crate::members::standing::Standing;
 use crate::peer::links::Links;
@@ -220,13 +220,15 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// The node's standing in the applied roster.
+    /// The node's standing in the applied roster. A promoted node shows as a voter only once
+    /// openraft's membership has followed. Operators stop another voter when they see that.
     pub(crate) fn standing(&self) -> Standing {
         let roster = self.machine.roster();
         let seat = roster.node(NodeId(self.own_id)).map(|node| node.seat);
+        let votes = self.machine.counts() && is_in_every_majority(&self.membership(), self.own_id);
         match seat {
             None => Standing::Outside,
-            Some(_) if self.machine.counts() => Standing::Voter,
+            Some(_) if votes => Standing::Voter,
             Some(_) if self.rejoined.since() != DiskCoveredSince::Always => Standing::Returning,
             Some(_) => Standing::Learner,
         }

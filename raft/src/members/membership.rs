@@ -117,6 +117,13 @@ impl Seats {
     }
 }
 
+/// Whether `node` can help to form every majority that `membership` needs. During the joint step of
+/// its promotion it cannot: the voters before the step must agree without it.
+pub(crate) fn is_in_every_majority(membership: &Membership, node: u64) -> bool {
+    let mut voter_sets = membership.get_joint_config().iter();
+    voter_sets.all(|voters| voters.contains(&node))
+}
+
 fn nodes(membership: &Membership) -> BTreeSet<u64> {
     membership.nodes().map(|(node, _)| *node).collect()
 }

@@ -202,6 +202,35 @@ fn a_wiped_node_comes_back_only_by_rejoin_and_promote() {
     });
 }
 
+#[test]
+fn another_voter_may_stop_as_soon_as_a_promoted_node_shows_as_a_voter() {
+    run(41, async {
+        let (cluster, mut persons) = (Cluster::start().await, Persons::new());
+        cluster.checkpoint().await;
+        cluster.wait_until_equal().await;
+        let wiped = 1 + cluster.leader().await % 3;
+        cluster.power_loss(wiped).await;
+        cluster.wipe(wiped);
+        cluster.boot_returning(wiped);
+        until_standing(&cluster, wiped, Standing::Returning).await;
+        let returned = cluster.node(wiped).await;
+        let has_rejoined = || returned.metrics().roster_epoch.0 == 2;
+        cluster.until("the journal knows", has_rejoined).await;
+        cluster.wait_for_membership().await;
+        let stop_another_voter = async {
+            while returned.standing() != Standing::Voter {
+                madsim::time::sleep(Duration::from_millis(1)).await;
+            }
+            let other = 6 - wiped - cluster.leader().await;
+            cluster.power_loss(other).await;
+            other
+        };
+        let promotion = persons.change(&cluster, RosterPayload::Promote(NodeId(wiped)));
+        let (_, other) = futures::join!(promotion, stop_another_voter);
+        cluster.checkpoint_without(other).await;
+    });
+}
+
 /// All disks are lost, so no peer remembers the organism. Only the setting `returns` says that it
 /// existed before.
 #[test]

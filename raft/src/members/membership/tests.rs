@@ -24,6 +24,15 @@ fn membership(configurations: &[&[u64]], learners: &[u64]) -> Membership {
 }
 
 #[test]
+fn a_promoted_node_replaces_no_voter_before_the_joint_step_ends() {
+    let joint = membership(&[&[1, 3], &[1, 2, 3]], &[]);
+    assert!(!is_in_every_majority(&membership(&[&[1, 3]], &[2]), 2));
+    assert!(!is_in_every_majority(&joint, 2));
+    assert!(is_in_every_majority(&joint, 1));
+    assert!(is_in_every_majority(&membership(&[&[1, 2, 3]], &[]), 2));
+}
+
+#[test]
 fn accepts_only_membership_steps_towards_the_roster() {
     let roster = seats(&[1, 2, 3], &[4]);
     type Row<'a> = (&'a [&'a [u64]], &'a [&'a [u64]], &'a [u64], bool);
