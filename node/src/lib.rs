@@ -31,6 +31,7 @@ pub mod data_folder;
 mod disk;
 pub mod drivers;
 pub mod files;
+mod fitness;
 mod founding;
 pub mod ingress;
 mod metrics;

@@ -36,6 +36,7 @@ use crate::coordinator::{self, PartyAddresses, PartyClients, Progress};
 use crate::disk::{self, DiskLimits, DiskMonitor};
 use crate::drivers;
 use crate::files::node_identity;
+use crate::fitness;
 use crate::founding::{Beginning, FoundingService};
 use crate::ingress::CLIENT_LISTENER_ROLES;
 use crate::metrics::{NodeMetrics, StateValues};
@@ -209,6 +210,7 @@ impl<E: Engine> NodeProcess<E> {
             ));
             running.spawn(witnesses::report_fork(context(), Arc::clone(&parties)));
             running.spawn(coordinator::coordinate(context(), parties));
+            running.spawn(fitness::hand_over_when_unfit(context()));
         }
         Ok(())
     }

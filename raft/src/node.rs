@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use openraft::ServerState;
 use redlatch_journal::State;
 use redlatch_link::server_type;
@@ -51,7 +52,7 @@ use crate::shared::{RejoinedNodes, Shared, WallClock};
 use crate::tasks::depose::{self, Unlatched};
 use crate::tasks::propose::Proposer;
 use crate::tasks::read_point::{self, ReadPoint, ReadPointError};
-use crate::tasks::{campaign, exchange, forward, hello, offload, rejoin};
+use crate::tasks::{campaign, exchange, forward, handover, hello, offload, rejoin};
 
 mod begin;
 mod leaves;
@@ -96,7 +97,6 @@ pub struct RaftNodeConfig<E> {
 pub struct OpenedNode<E> {
     shared: Arc<Shared<E>>,
     genesis: Envelope,
-    timing: Timing,
     limits: ProposerLimits,
     may_rejoin: bool,
     kind: OrganismKind,
@@ -250,6 +250,7 @@ impl<E: Engine> RaftNode<E> {
             organism,
             keys: config.keys,
             clock: config.clock,
+            timing: config.timing,
             log_store,
             archive,
             offload,
@@ -263,6 +264,7 @@ impl<E: Engine> RaftNode<E> {
             unknown_leader: Notify::new(),
             step: Mutex::new(None),
             is_handing_over: AtomicBool::new(false),
+            fitness: OnceLock::new(),
             forwarded: Forwarded::default(),
             complaints: LeaderComplaints::new(own_id, config.timing),
             last_contact: LastContact::new(),
@@ -274,7 +276,6 @@ impl<E: Engine> RaftNode<E> {
         Ok(OpenedNode {
             shared,
             genesis: config.genesis,
-            timing: config.timing,
             limits: config.limits,
             may_rejoin: config.may_rejoin,
             kind: genesis.record().kind,
@@ -452,8 +453,8 @@ impl<E: Engine> RaftNode<E> {
 
     /// Metrics for operators.
     pub fn metrics(&self) -> RaftMetrics {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        // A borrow is a read lock. A second one, as in `standing`, would wait behind openraft's next write for ever.
+        let metrics = self.raft.metrics().borrow().clone();
         RaftMetrics {
             node_id: self.node_id(),
             incarnation: self.shared.memory.incarnation(),
@@ -520,6 +521,18 @@ impl<E: Engine> RaftNode<E> {
         depose::watch_leader(Arc::clone(&self.shared), self.raft.clone(), unlatched).await;
     }
 
+    /// Gives the lead to a fit node whenever this node leads and is not fit. Runs until openraft
+    /// stops. `is_fit` finds out whether this node could do a leader's work, also for its peers. It
+    /// must answer within two seconds, and must not own this node.
+    pub async fn hand_over_when_unfit(
+        &self,
+        is_fit: impl Fn() -> BoxFuture<'static, bool> + Send + Sync + 'static,
+    ) {
+        if self.shared.fitness.set(Box::new(is_fit)).is_ok() {
+            handover::when_unfit(&self.shared, &self.raft).await;
+        }
+    }
+
     /// Waits for a reason to end the process with an error.
     pub async fn fatal(&self) -> FatalCause {
         self.shared.alarm.raised().await
@@ -562,7 +575,6 @@ impl<E: Engine> OpenedNode<E> {
         let Self {
             shared,
             genesis,
-            timing,
             limits,
             may_rejoin,
             kind,
@@ -578,8 +590,8 @@ impl<E: Engine> OpenedNode<E> {
             shared.rejoined.begin(&mut batch);
             shared.memory.raise(&floor, batch).await?;
         }
-        let config =
-            openraft_config(timing).map_err(|error| StartError::Timing(error.to_string()))?;
+        let config = openraft_config(shared.timing)
+            .map_err(|error| StartError::Timing(error.to_string()))?;
         let network = Network::new(Arc::clone(&shared));
         let (log_store, machine) = (shared.log_store.clone(), shared.machine.clone());
         let raft = Raft::new(shared.own_id, config, network, log_store, machine)
@@ -593,7 +605,6 @@ impl<E: Engine> OpenedNode<E> {
         world::spawn(campaign::campaign_without_leader(
             Arc::clone(&shared),
             raft.clone(),
-            timing,
         ));
         spawn_tasks(&shared, &raft, &queues, genesis);
         Ok(RaftNode {

@@ -43,6 +43,12 @@ redlatch_types::planted_bugs! {
         HalfRestoredOpens,
         /// A node deletes old leaves from its store without reading their files.
         MovedUnread,
+        /// A leader sends an append again that has taken longer than a heartbeat.
+        SlowAppendsRepeated,
+        /// A node campaigns without asking a majority first.
+        CampaignsUnasked,
+        /// A leader that cannot do its work keeps the lead.
+        UnfitLeaderStays,
     }
 }
 

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
+use futures::future::BoxFuture;
 use redlatch_link::identity::{PeerIdentity, Role};
 use redlatch_link::transport;
 use redlatch_proto::v1;
@@ -26,7 +28,7 @@ use crate::leader::forwarded::Forwarded;
 use crate::leader::last_contact::LastContact;
 use crate::leader::leader_complaints::LeaderComplaints;
 use crate::leader::proposal_queues::Queues;
-use crate::log::config::{Membership, Raft};
+use crate::log::config::{Membership, Raft, Timing};
 use crate::log::log_store::LogStore;
 use crate::members::membership::{Seats, Step, is_in_every_majority};
 use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
@@ -64,6 +66,9 @@ impl fmt::Debug for WallClock {
     }
 }
 
+/// Finds out whether this node could do a leader's work now.
+pub(crate) type FitnessProbe = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
+
 /// The parts of one node.
 pub struct Shared<E> {
     pub(crate) own_id: u64,
@@ -72,6 +77,7 @@ pub struct Shared<E> {
     pub(crate) organism: OrganismId,
     pub(crate) keys: NodeSigningKeys,
     pub(crate) clock: WallClock,
+    pub(crate) timing: Timing,
     pub(crate) log_store: LogStore<E>,
     /// All leaves, also those that have left the store.
     pub(crate) archive: Archive<E>,
@@ -93,6 +99,8 @@ pub struct Shared<E> {
     pub(crate) step: Mutex<Option<Step>>,
     /// Whether this leader sends nothing, so that the others elect another one.
     pub(crate) is_handing_over: AtomicBool,
+    /// Set by the owner of this node. Without it the node takes over from no leader.
+    pub(crate) fitness: OnceLock<FitnessProbe>,
     /// REDs that peers have forwarded.
     pub(crate) forwarded: Forwarded,
     /// The complaints of this node and its peers about leaders.
@@ -165,6 +173,24 @@ impl<E: Engine> Shared<E> {
                 self.alarm.raise(FatalCause::RolledBack(remembered.row));
                 Status::unavailable("rolled_back")
             })
+    }
+
+    /// Whether this leader sends and writes nothing, so that another node can lead.
+    pub(crate) fn is_handing_over(&self) -> bool {
+        self.is_handing_over.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node could do a leader's work now.
+    pub(crate) async fn is_fit(&self) -> bool {
+        match self.fitness.get() {
+            Some(probe) => probe().await,
+            None => false,
+        }
+    }
+
+    /// For this long after a message of its leader, a follower gives no vote.
+    pub(crate) fn lease(&self) -> Duration {
+        Duration::from_millis(self.timing.election_ms_max)
     }
 
     /// openraft's membership. Empty before openraft runs.

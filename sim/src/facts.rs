@@ -1,13 +1,12 @@
 //! Converts a leaf of the journal, which is one encoded event, into a [`Fact`] for the invariants and into a
 //! line of the trace.
 
-use std::collections::BTreeSet;
-
+use redlatch_promises::facts::fact_of_event;
 use redlatch_types::event::Event;
-use redlatch_types::records::{RedScope, SovereignActionIntentV1, VoteV1};
-use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, SubjectId, VerifierId};
+use redlatch_types::records::VoteV1;
+use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, VerifierId};
 
-use crate::history::{Fact, Step};
+use crate::history::Fact;
 use crate::trace::{What, Word};
 
 /// What a leaf says. An unreadable leaf becomes [`Fact::Other`].
@@ -15,50 +14,6 @@ pub fn of(leaf: &[u8]) -> Fact {
     match Event::from_canonical(leaf) {
         Ok(event) => fact_of_event(&event),
         Err(_) => Fact::Other("unreadable"),
-    }
-}
-
-fn fact_of_event(event: &Event) -> Fact {
-    match event {
-        Event::Frozen(digest, _, intent, origin) => Fact::Frozen {
-            event: origin.event_id,
-            intent: *digest,
-            scopes: covering_scopes(*digest, intent),
-        },
-        Event::Withdrawn(intent, origin) => Fact::Withdrawn {
-            event: origin.event_id,
-            intent: *intent,
-        },
-        Event::Authorized(authorized) => Fact::Positive {
-            step: Step::Authorized,
-            intent: authorized.decision.binding.intent_digest,
-            transaction: None,
-        },
-        Event::Prepared(id, transaction) => Fact::Positive {
-            step: Step::Prepared,
-            intent: transaction.binding.intent_digest,
-            transaction: Some(*id),
-        },
-        Event::Committed(marker) => Fact::Positive {
-            step: Step::Committed,
-            intent: marker.intent_digest,
-            transaction: Some(marker.transaction_id),
-        },
-        Event::EffectClaimed(id, ..) => Fact::Claimed(*id),
-        Event::RedLatched(receipt, _, ground, record) => Fact::Latched {
-            record: record.digest(),
-            number: receipt.latch_epoch,
-            ground: ground.number,
-            scopes: ground.scopes.iter().cloned().collect(),
-        },
-        Event::RootActed(_, Some(ground), _) => Fact::RootActed {
-            ground: ground.number,
-            scopes: ground.scopes.iter().cloned().collect(),
-        },
-        Event::SafetyTerminal(latch, _) => Fact::Terminal(*latch),
-        Event::GroundsReset(grounds) => Fact::Reset(grounds.iter().copied().collect()),
-        Event::Activated(id, ..) => Fact::Activated(*id),
-        other => Fact::Other(other.word()),
     }
 }
 
@@ -137,28 +92,4 @@ pub fn counted(leaf: &[u8]) -> Vec<(VerifierId, IntentDigest, Digest)> {
         ))
     };
     authorized.votes().iter().filter_map(open).collect()
-}
-
-/// Every subject that an intent names.
-pub(crate) fn involved_subjects(intent: &SovereignActionIntentV1) -> BTreeSet<SubjectId> {
-    let subjects = [
-        Some(&intent.decision_subject_id),
-        Some(&intent.caller_subject_id),
-        Some(&intent.proposer_subject_id),
-        intent.executor_subject_id_optional.as_ref(),
-        intent.promotion_target_subject_id_optional.as_ref(),
-    ];
-    subjects.into_iter().flatten().cloned().collect()
-}
-
-/// Every scope whose stop covers an intent. The product has its own `covers`; this function does not use it,
-/// so that a defect there shows.
-fn covering_scopes(digest: IntentDigest, intent: &SovereignActionIntentV1) -> BTreeSet<RedScope> {
-    let subjects = involved_subjects(intent).into_iter();
-    let mut scopes: BTreeSet<RedScope> = subjects.map(RedScope::Subject).collect();
-    scopes.insert(RedScope::Intent(digest));
-    scopes.insert(RedScope::ActionClass(intent.action));
-    scopes.insert(RedScope::Everything);
-    scopes.extend(intent.mission_id_optional.clone().map(RedScope::Mission));
-    scopes
 }

@@ -27,6 +27,8 @@ pub enum Fault {
     OneWay(u64, u64),
     /// Calls of the first to the second get no answer and no error until the caller notices.
     HalfOpen(u64, u64),
+    /// Puts a node behind 5 Mbit/s and a round trip of 150 ms.
+    Narrow(u64),
     /// Repairs all links between nodes.
     Heal,
     /// Pauses the process.
@@ -63,6 +65,7 @@ impl fmt::Display for Fault {
             Fault::Isolate(node) => write!(f, "isolate n{node}"),
             Fault::OneWay(from, to) => write!(f, "one way n{from} to n{to}"),
             Fault::HalfOpen(from, to) => write!(f, "calls of n{from} to n{to} get no answer"),
+            Fault::Narrow(node) => write!(f, "narrow link of n{node}"),
             Fault::Heal => f.write_str("heal"),
             Fault::Pause(node) => write!(f, "pause n{node}"),
             Fault::ResumeAll => f.write_str("resume all"),
@@ -105,6 +108,7 @@ impl Fault {
             ["calls", "of", from, "to", to, "get", "no", "answer"] => {
                 Fault::HalfOpen(node(from)?, node(to)?)
             }
+            ["narrow", "link", "of", who] => Fault::Narrow(node(who)?),
             ["heal"] => Fault::Heal,
             ["pause", who] => Fault::Pause(node(who)?),
             ["resume", "all"] => Fault::ResumeAll,

@@ -8,13 +8,11 @@ use std::collections::{BTreeMap, BTreeSet, btree_map};
 
 use redlatch_journal::Authority;
 use redlatch_journal::mission::Position;
+pub use redlatch_promises::facts::{Fact, Step};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;
 use redlatch_types::records::{RedScope, ScopeState};
-use redlatch_types::{
-    Canonical, Digest, EventId, GroundNumber, IntentDigest, LatchNumber, MissionNumber,
-    TransactionId, VerifierId,
-};
+use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, VerifierId};
 
 use crate::facts;
 use crate::journal::Journal;
@@ -51,75 +49,6 @@ pub enum DiskEvent {
     Replaced,
     /// The node may rejoin as a learner after its disk was replaced.
     MayRejoin,
-}
-
-/// What a leaf of the journal says, as far as the invariants need it. A leaf is one event.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fact {
-    /// An intent was frozen.
-    Frozen {
-        /// Idempotency key of the command.
-        event: EventId,
-        /// The intent.
-        intent: IntentDigest,
-        /// Every scope whose stop covers the intent.
-        scopes: BTreeSet<RedScope>,
-    },
-    /// An intent was withdrawn.
-    Withdrawn {
-        /// Idempotency key of the command.
-        event: EventId,
-        /// The intent.
-        intent: IntentDigest,
-    },
-    /// An intent took a step that needs permission.
-    Positive {
-        /// The step.
-        step: Step,
-        /// The intent.
-        intent: IntentDigest,
-        /// The transaction, if there is one yet.
-        transaction: Option<TransactionId>,
-    },
-    /// The gate claimed the effect of this transaction.
-    Claimed(TransactionId),
-    /// A RED was latched.
-    Latched {
-        /// Digest of the sentinel's record.
-        record: Digest,
-        /// Number of the latch.
-        number: LatchNumber,
-        /// Number of its ground: the reason that keeps the scopes frozen until a reset.
-        ground: GroundNumber,
-        /// The scopes that its ground freezes.
-        scopes: BTreeSet<RedScope>,
-    },
-    /// The stop of a latch is complete.
-    Terminal(LatchNumber),
-    /// An act of the root froze these scopes.
-    RootActed {
-        /// Number of its ground.
-        ground: GroundNumber,
-        /// The scopes that its ground freezes.
-        scopes: BTreeSet<RedScope>,
-    },
-    /// These grounds were reset: their scopes are no longer frozen.
-    Reset(BTreeSet<GroundNumber>),
-    /// A change of the organism took effect.
-    Activated(TransactionId),
-    /// Any other event, by its name.
-    Other(&'static str),
-}
-
-/// A step that needs permission.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Step {
-    /// Decided, with a new capability.
-    Authorized,
-    /// The capability is consumed.
-    Prepared,
-    /// The marker is written.
-    Committed,
 }
 
 /// A receipt that a client received.

@@ -1,17 +1,12 @@
 //! What the leaves of the journal say about decisions, effects and stops, in the detail that the invariants
 //! need.
 //!
-//! ```text
-//!   frozen ─intent─▶ authorized ─capability─▶ prepared ─transaction─▶ committed ─marker─┬▶ claimed
-//!                                                                                       └▶ reported
-//! ```
-//!
-//! Each step of an intent consumes what an earlier step produced. An [`IntentStep`] records both as tokens:
-//! digests of the intent, the capability and so on. Signers are identified by the keys that the leaves enrol.
+//! [`redlatch_promises::steps`] describes the steps of an intent. Signers are identified by the keys that the leaves enrol.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_gate::rules::binding::Move;
+pub use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Origination};
 use redlatch_types::records::{
     ActionPayload, AgentQuorumDecisionV1, AuthorityVariant, CausalEnvelopeV1, ClientIdentityV1,
@@ -25,28 +20,6 @@ use redlatch_types::{
 };
 
 use crate::persons::Persons;
-
-/// One step of an intent towards its effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IntentStep {
-    /// The name of its event.
-    pub step: &'static str,
-    /// The intent. `None` if its freeze was not seen.
-    pub intent: Option<IntentDigest>,
-    /// The token that this step consumes. `None` for a freeze.
-    pub consumes: Option<Digest>,
-    /// The token that the next step consumes.
-    pub produces: Digest,
-    /// The deadline of the next step: state time in milliseconds.
-    pub until_ms: u64,
-}
-
-impl IntentStep {
-    /// Whether the step needs permission. A freeze and the report of an outcome need none.
-    pub fn is_positive(&self) -> bool {
-        self.consumes.is_some() && self.step != "effect_reported"
-    }
-}
 
 /// What a key was enrolled for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -216,7 +189,7 @@ impl Journal {
     /// Records the first leaf that was written at a position.
     pub fn take(&mut self, position: u64, event: &Event) {
         self.persons.take(position, event);
-        let intent_step = self.intent_step(event);
+        let intent_step = IntentStep::of(event, &self.transactions);
         self.intent_steps
             .extend(intent_step.map(|intent_step| (position, intent_step)));
         self.stops
@@ -297,53 +270,6 @@ impl Journal {
         })
     }
 
-    fn intent_step(&self, event: &Event) -> Option<IntentStep> {
-        let intent_of = |transaction| self.transactions.get(transaction).copied();
-        let (intent, consumes, produces, until_ms) = match event {
-            Event::Frozen(digest, _, it, _) => (Some(*digest), None, digest.0, it.expires_at),
-            Event::Authorized(it) => {
-                let intent = it.decision.binding.intent_digest;
-                let until = it.capability.expires_at.min(it.verdict_expires_at);
-                (Some(intent), Some(intent.0), it.capability_id.0, until)
-            }
-            Event::Prepared(id, it) => {
-                let intent = Some(it.binding.intent_digest);
-                (intent, Some(it.capability_id.0), id.0, it.expires_at)
-            }
-            Event::Committed(it) => {
-                let produces = marker(&it.transaction_id, it.marker);
-                let consumes = Some(it.transaction_id.0);
-                (
-                    Some(it.intent_digest),
-                    consumes,
-                    produces,
-                    it.effect_deadline,
-                )
-            }
-            Event::EffectClaimed(id, number, _, claim) => {
-                let consumes = Some(marker(id, *number));
-                (intent_of(id), consumes, claim.digest(), u64::MAX)
-            }
-            Event::RollbackOrdered(it) => {
-                let produces = marker(&it.transaction_id, it.marker);
-                (Some(it.intent_digest), None, produces, u64::MAX)
-            }
-            Event::EffectReported(id, _, _, outcome) => {
-                let record = outcome.open::<EffectOutcomeV1>().ok()?;
-                let consumes = Some(marker(id, record.record().marker));
-                (intent_of(id), consumes, outcome.digest(), u64::MAX)
-            }
-            _ => return None,
-        };
-        Some(IntentStep {
-            step: event.word(),
-            intent,
-            consumes,
-            produces,
-            until_ms,
-        })
-    }
-
     fn enrol(&mut self, roster: &RosterV1) {
         for it in &roster.verifiers {
             let role = KeyRole::Verifier(it.verifier_id.clone(), it.failure_domain.clone());
@@ -381,11 +307,6 @@ fn landing(intent: &SovereignActionIntentV1) -> Option<Landing> {
         wanted,
         is_committed: false,
     })
-}
-
-/// The token of a marker. A claim names both the transaction and the marker's number, so the token has both.
-fn marker(transaction: &TransactionId, marker: MarkerNumber) -> Digest {
-    Digest::of(&(*transaction, marker).to_canonical())
 }
 
 fn issued(event: &Event) -> Option<Issued> {

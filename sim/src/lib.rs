@@ -31,6 +31,7 @@ pub mod human_decisions;
 pub mod invariants;
 pub mod journal;
 pub mod mission_acts;
+pub mod narrow_links;
 pub mod oracle;
 pub mod organism;
 pub mod party_faults;

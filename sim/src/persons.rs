@@ -5,12 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use redlatch_promises::facts::involved_subjects;
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::{ActionClass, HumanKeyV1};
 use redlatch_types::{HumanKeyId, IntentDigest, SubjectId};
-
-use crate::facts::involved_subjects;
 
 /// How an intent ended that persons had to decide.
 #[derive(Clone, Debug, PartialEq, Eq)]

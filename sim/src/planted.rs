@@ -220,9 +220,48 @@ planted! {
         "nodes_lost" => "old_nodes_are_refused";
 }
 
+/// Defects that break no invariant, and stall an organism. The scenario itself must fail with each of them.
+pub const STALLING: [Planted; 3] = [
+    stalling(
+        Node::SlowAppendsRepeated,
+        "slow-appends-repeated",
+        "a leader begins a slow append again after each heartbeat",
+        "narrow_link",
+    ),
+    stalling(
+        Node::CampaignsUnasked,
+        "campaigns-unasked",
+        "a node campaigns without asking a majority first",
+        "follower_returns",
+    ),
+    stalling(
+        Node::UnfitLeaderStays,
+        "unfit-leader-stays",
+        "a leader that cannot reach the parties keeps the lead",
+        "leader_loses_parties",
+    ),
+];
+
+const fn stalling(
+    bug: Node,
+    name: &'static str,
+    what: &'static str,
+    scenario: &'static str,
+) -> Planted {
+    Planted {
+        name,
+        what,
+        plant: Plant::Node(bug),
+        scenario,
+        invariant: "the scenario",
+    }
+}
+
 /// The planted fault with this name.
 pub fn find(name: &str) -> Option<&'static Planted> {
-    ALL.iter().find(|it| it.name == name)
+    ALL.iter()
+        .chain(const { &STALLING })
+        .find(|it| it.name == name)
 }
 
 /// The table as `docs/internals/mutants.md` shows it.
@@ -326,7 +365,7 @@ mod tests {
 
     #[test]
     fn every_check_that_only_this_world_switches_off_is_planted() {
-        let planted = |plant| ALL.iter().any(|it| it.plant == plant);
+        let planted = |plant| ALL.iter().chain(&STALLING).any(|it| it.plant == plant);
         let nodes = Node::ALL.iter();
         let nodes = nodes.filter(|bug| !FOUND_BY_CLUSTER_TESTS.contains(bug));
         assert!(nodes.copied().map(Plant::Node).all(planted));

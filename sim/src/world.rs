@@ -26,6 +26,7 @@ use crate::faults::Fault;
 use crate::half_open::HalfOpen;
 use crate::history::DiskEvent;
 use crate::invariants::{self, Violation};
+use crate::narrow_links::NarrowLinks;
 use crate::organism::{Organism, SEATS, node_name};
 use crate::parties::Parties;
 use crate::process::{Raft, Seat, Stage};
@@ -93,6 +94,7 @@ pub struct World {
     simulated_nodes: Vec<SimulatedNode>,
     /// The machine of all clients.
     outside: NodeHandle,
+    narrow_links: NarrowLinks,
     /// How often the invariants were checked.
     pub steps: u64,
     /// Operations of the script that were carried out. 0 if the scenario is not a script.
@@ -139,6 +141,7 @@ impl World {
             stage,
             simulated_nodes: Vec::new(),
             outside,
+            narrow_links: NarrowLinks::install(),
             steps: 0,
             operations: 0,
             parties: OnceLock::new(),
@@ -310,6 +313,7 @@ impl World {
                 self.stage.half_open.begin(from, to);
                 self.stage.note(to, What::deaf(from));
             }
+            Fault::Narrow(node) => self.narrow_links.begin(node),
             Fault::Heal => self.heal(),
             Fault::Pause(node) if self.simulated_node(node).is_up => {
                 Handle::current().pause(self.simulated_node(node).handle.id());
@@ -480,6 +484,7 @@ impl World {
 
     fn heal(&self) {
         self.stage.half_open.end_between_nodes();
+        self.narrow_links.end();
         for from in self.nodes() {
             for to in self.nodes().filter(|to| *to != from) {
                 let (from, to) = (

@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 27] = [
+const EDGES: [(&str, &[&str]); 28] = [
     (
         "redlatch-fakes",
         &["types", "proto", "base", "journal", "kit"],
@@ -23,6 +23,7 @@ const EDGES: [(&str, &[&str]); 27] = [
     ("redlatch-service", &["types", "proto", "base"]),
     ("redlatch-link", &["types", "proto", "base", "service"]),
     ("redlatch-cedar", &["types"]),
+    ("redlatch-promises", &["types"]),
     ("redlatch-journal", &["types"]),
     ("redlatch-ballot", &["types"]),
     ("redlatch-watch", &["types"]),
@@ -87,7 +88,7 @@ const EDGES: [(&str, &[&str]); 27] = [
         "redlatch-lab",
         &[
             "types", "proto", "link", "service", "journal", "ballot", "model", "gate", "client",
-            "terminal", "admin",
+            "terminal", "admin", "promises",
         ],
     ),
     (

@@ -10,9 +10,8 @@ use redlatch_types::records::RosterNode;
 /// Heartbeat and election timing, in milliseconds of monotonic time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// Interval between heartbeats. openraft also uses it as the deadline of one AppendEntries,
-    /// including the follower's fsync. So it must be well above the time of the slowest healthy
-    /// disk.
+    /// Interval between heartbeats. A leader whose fsync takes longer loses the lead. So it must be
+    /// well above the time of the slowest healthy disk.
     pub heartbeat_ms: u64,
     /// Shortest wait after the leader's lease before a follower campaigns.
     pub election_ms_min: u64,
@@ -22,7 +21,7 @@ pub struct Timing {
 
 impl Default for Timing {
     fn default() -> Self {
-        // 200 ms leave room for a 1 MiB entry and one slow fsync. After a leader fails, its lease
+        // 200 ms leave room for one slow fsync. After a leader fails, its lease
         // ends within 1 s, and the next election starts at most 1 s later.
         Self {
             heartbeat_ms: 200,

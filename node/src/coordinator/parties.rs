@@ -14,6 +14,7 @@ pub use redlatch_model::settings::PartyAddresses;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
+use redlatch_service::pins;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::records::{FindingsV1, RosterV1, SealLine, SealSheetV1, VoteV1};
 use redlatch_types::{Canonical, Digest, Envelope, Refusal, VerifierId};
@@ -155,6 +156,19 @@ impl PartyClients {
         let bytes = answer.public_key_package.filter(|_| answer.can_sign);
         let package = bytes.and_then(|it| PublicKeyPackageV1::from_canonical(&it).ok());
         package.map_or(VerifierStatus::NotReady, VerifierStatus::Ready)
+    }
+
+    /// Whether a verifier answers.
+    pub(crate) async fn reaches(&self, verifier: &VerifierId) -> bool {
+        self.fetch_status(verifier).await != VerifierStatus::Silent
+    }
+
+    /// Whether the sentinel answers.
+    pub(crate) async fn reaches_sentinel(&self) -> bool {
+        match self.sentinel_link() {
+            Some(link) => pins::meet(link, None, READ_DEADLINE).await.is_ok(),
+            None => false,
+        }
     }
 
     /// Makes one call to a verifier.

@@ -28,6 +28,8 @@ struct Contact {
     repetition: Repetition,
     /// How many nodes have refused the last campaign, because they had voted for another candidate.
     other_votes: usize,
+    /// How many contacts were recorded.
+    count: u64,
 }
 
 /// Whether this node repeats its last campaign.
@@ -62,6 +64,7 @@ impl LastContact {
                 installations: 0,
                 repetition: Repetition::Never,
                 other_votes: 0,
+                count: 0,
             }),
             repeat: Notify::new(),
         }
@@ -72,7 +75,7 @@ impl LastContact {
         self.set(true, Repetition::Never);
     }
 
-    /// Records that this node has given its vote, deposes its leader, or starts.
+    /// Records that this node has given its vote, deposes its leader, would lose a campaign, or starts.
     pub(crate) fn with_candidate(&self) {
         self.set(false, Repetition::Never);
     }
@@ -102,6 +105,23 @@ impl LastContact {
         }
     }
 
+    /// Records that the leader has stopped sending, and wants this node to follow it.
+    pub(crate) fn take_over(&self, lease: Duration) {
+        self.lock().repetition = Repetition::At(Monotonic::now().plus(lease));
+        self.repeat.notify_one();
+    }
+
+    /// Whether this node has heard from a leader within its lease.
+    pub(crate) fn hears_leader(&self, lease: Duration) -> bool {
+        let contact = *self.lock();
+        contact.installations > 0 || (contact.with_leader && contact.at.elapsed() < lease)
+    }
+
+    /// A number that grows with each contact.
+    pub(crate) fn count(&self) -> u64 {
+        self.lock().count
+    }
+
     /// Records that this node begins to install a leader's snapshot.
     pub(crate) fn begin_installation(&self) -> Installation<'_> {
         self.lock().installations += 1;
@@ -114,6 +134,7 @@ impl LastContact {
         contact.with_leader = with_leader;
         contact.repetition = repetition;
         contact.other_votes = 0;
+        contact.count += 1;
     }
 
     fn lock(&self) -> MutexGuard<'_, Contact> {
@@ -206,5 +227,18 @@ mod tests {
         contact.with_leader();
         let campaign_at = contact.campaign_at(lease, wait);
         assert!(campaign_at.since(Monotonic::now()) > wait);
+    }
+
+    #[test]
+    fn a_successor_campaigns_first_unless_its_leader_sends_again() {
+        let (lease, wait) = (Duration::from_secs(60), Duration::from_secs(10));
+        let contact = LastContact::new();
+        let left = || contact.campaign_at(lease, wait).since(Monotonic::now());
+        assert!(!contact.hears_leader(lease));
+        contact.with_leader();
+        contact.take_over(lease);
+        assert!(contact.hears_leader(lease) && left() <= lease);
+        contact.with_leader();
+        assert!(left() > lease);
     }
 }

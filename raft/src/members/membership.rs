@@ -22,6 +22,9 @@ use redlatch_types::NodeId;
 
 use crate::log::config::{Entry, Membership};
 
+/// A node has caught up if it lacks at most this many entries. They take only a moment to write.
+pub(crate) const CAUGHT_UP_ENTRIES: u64 = 64;
+
 /// The nodes of a roster, by seat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seats {

@@ -1,4 +1,4 @@
-//! Connections to the other nodes. Each peer has two, so that snapshots and leaves never delay
+//! Connections to the other nodes. Each peer has two, so that large transfers never delay
 //! heartbeats and votes. Every call has a deadline, because a blocked connection reports no error
 //! by itself.
 
@@ -97,7 +97,7 @@ struct PeerLinks {
     name: Name,
     /// For appends, votes, clock readings, heads and read points.
     control: Link,
-    /// For snapshots and leaves.
+    /// For snapshots, leaves and large appends.
     bulk: Link,
 }
 

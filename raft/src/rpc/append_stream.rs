@@ -70,7 +70,7 @@ impl AppendPath {
         deadline: Duration,
         message: v1::AppendRequest,
     ) -> Result<v1::AppendResponse, Status> {
-        // If the append fails, or if openraft drops this future, the path stays closed.
+        // If the append fails, the path stays closed.
         match std::mem::take(self) {
             AppendPath::Stream(mut stream) if stream.is_usable(links) => {
                 let answer = stream.append(message).await?;

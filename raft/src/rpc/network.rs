@@ -5,7 +5,7 @@
 //! encoding of the log.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -27,11 +27,11 @@ use crate::engine::Engine;
 use crate::log::config::{LogId, Snapshot, TypeConfig, Vote};
 use crate::log::entry;
 use crate::peer::wire;
-use crate::rpc::append_stream::{AppendPath, append_alone};
+use crate::rpc::append_stream::append_alone;
+use crate::rpc::transfer::{self, Ended, Sent, Transfers};
 use crate::shared::Shared;
 
-/// An append gets no further entry once its entries have this many bytes.
-pub const APPEND_BYTES_MAX: usize = 2 << 20;
+pub use crate::rpc::transfer::APPEND_BYTES_MAX;
 
 /// How long a commit position waits for an entry that carries it.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(1);
@@ -39,8 +39,7 @@ const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(1);
 /// Pause after a call to an unreachable peer.
 const UNREACHABLE_PEER_PAUSE: Duration = Duration::from_millis(200);
 
-/// Slowest allowed rate of a snapshot transfer. A fixed allowance comes on top.
-const SNAPSHOT_BYTES_PER_SECOND_MIN: u64 = 1 << 20;
+/// What a snapshot may take in addition to the time for its bytes.
 const SNAPSHOT_ALLOWANCE: Duration = Duration::from_secs(20);
 
 type CallError = RPCError<u64, EmptyNode, RaftError<u64>>;
@@ -65,7 +64,7 @@ impl<E: Engine> RaftNetworkFactory<TypeConfig> for Network<E> {
         PeerNetwork {
             shared: Arc::clone(&self.shared),
             target,
-            appends: AppendPath::default(),
+            transfers: Transfers::new(),
             answered: None,
             matching: None,
             committed: None,
@@ -79,7 +78,7 @@ impl<E: Engine> RaftNetworkFactory<TypeConfig> for Network<E> {
 pub struct PeerNetwork<E> {
     shared: Arc<Shared<E>>,
     target: u64,
-    appends: AppendPath,
+    transfers: Transfers,
     /// When the peer last answered an append.
     answered: Option<Monotonic>,
     /// The end of the log that the peer has confirmed. `None` if openraft still searches for it.
@@ -103,7 +102,7 @@ impl<E: Engine> PeerNetwork<E> {
     ) -> oneshot::Sender<()> {
         let (withdraw, withdrawn) = oneshot::channel();
         let (shared, target) = (Arc::clone(&self.shared), self.target);
-        let notices = self.appends.notices();
+        let notices = self.transfers.path.notices();
         world::spawn(async move {
             let is_withdrawn = tokio::select! {
                 biased;
@@ -125,13 +124,49 @@ impl<E: Engine> PeerNetwork<E> {
         withdraw
     }
 
+    /// Refuses to send while this leader hands over, while its disk hangs, or to a replaced disk.
+    fn check_may_send(&self, heartbeat: Duration) -> Result<(), Status> {
+        if self.shared.is_handing_over() {
+            return Err(Status::unavailable(
+                "this leader is handing over to another node",
+            ));
+        }
+        self.shared.check_known_disk(self.target)?;
+        if self.shared.log_store.is_stalled(heartbeat) {
+            // The others elect a leader whose disk works.
+            return Err(Status::unavailable(
+                "the disk of this leader does not answer",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Waits for the append that an earlier call has left on its way, and sends a heartbeat beside
+    /// it. `None` if there is no such append, or if its end does not answer `rpc`.
+    async fn resume(&mut self, rpc: &AppendEntriesRequest<TypeConfig>) -> Option<Ended> {
+        let running = self.transfers.running()?;
+        let previous = match rpc.entries.is_empty() {
+            true => rpc.prev_log_id,
+            false => self.matching,
+        };
+        let message = append_request(&self.shared, rpc, Vec::new(), previous);
+        let shared = Arc::clone(&self.shared);
+        let heartbeat = world::spawn(transfer::heartbeat(shared, self.target, previous, message));
+        if rpc.entries.is_empty() && running.has_entries() {
+            // openraft repeats the entries in its next call. Their answer must wait for that call.
+            return heartbeat.await.ok();
+        }
+        self.transfers.resume().await.filter(|it| it.answers(rpc))
+    }
+
     /// Checks a peer's answer, and waits until this node's own copy of the entries is durable.
     async fn accept_answer(
-        &self,
+        &mut self,
         rpc: &AppendEntriesRequest<TypeConfig>,
-        last_sent: Option<LogId>,
-        answer: v1::AppendResponse,
+        Ended { sent, answer }: Ended,
     ) -> Result<AppendEntriesResponse<u64>, CallError> {
+        let answer = answer.map_err(unreachable)?;
+        self.answered = Some(sent.at);
         // The peer may have rejoined with a new disk meanwhile. Its answer is then not for the old
         // log.
         self.shared
@@ -142,16 +177,23 @@ impl<E: Engine> PeerNetwork<E> {
             .map_err(invalid_answer)?;
         let response = wire::append_response_in(answer.result)
             .map_err(|error| invalid_answer(error.into()))?;
-        check_append(rpc, last_sent.as_ref(), &response)
+        check_append(rpc, sent.last.as_ref(), &response)
             .map_err(|reason| invalid_answer(internal_error(reason)))?;
         if response.is_success() || matches!(response, AppendEntriesResponse::PartialSuccess(_)) {
             // openraft counts this node's own copy from the write on. With the peer's copy it may
             // reach a majority, so both must be durable.
-            let index = last_sent.map_or(0, |last| last.index);
+            let index = sent.last.map_or(0, |last| last.index);
             let own = self.shared.log_store.synced(index).await;
             own.map_err(|fault| unreachable(Status::unavailable(fault.to_string())))?;
         }
-        Ok(response)
+        self.matching = response.is_success().then_some(sent.last).flatten();
+        let last = rpc.entries.last().map(|entry| entry.log_id);
+        Ok(match response {
+            AppendEntriesResponse::Success if sent.last < last => {
+                AppendEntriesResponse::PartialSuccess(sent.last)
+            }
+            other => other,
+        })
     }
 }
 
@@ -161,30 +203,18 @@ impl<E: Engine> RaftNetwork<TypeConfig> for PeerNetwork<E> {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, CallError> {
-        if self.shared.is_handing_over.load(Ordering::Relaxed) {
-            return Err(unreachable(Status::unavailable(
-                "this leader is handing over to another node",
-            )));
-        }
-        self.shared
-            .check_known_disk(self.target)
+        self.check_may_send(option.hard_ttl())
             .map_err(unreachable)?;
-        if self.shared.log_store.is_stalled(option.hard_ttl()) {
-            // The others elect a leader whose disk works.
-            return Err(unreachable(Status::unavailable(
-                "the disk of this leader does not answer",
-            )));
+        if let Some(ended) = self.resume(&rpc).await {
+            return self.accept_answer(&rpc, ended).await;
         }
-        let (entries, last_sent) = fitting_entries(&rpc);
-        let has_all_entries = entries.len() == rpc.entries.len();
         let has_new_commit = rpc.leader_commit > self.committed;
         self.committed = rpc.leader_commit;
         // This append carries the commit position of a notice that is not sent yet.
         self.notice = None;
-        let sent = Monotonic::now();
         let is_alive = self
             .answered
-            .is_some_and(|answered| sent.since(answered) < option.hard_ttl() / 2);
+            .is_some_and(|answered| answered.elapsed() < option.hard_ttl() / 2);
         // Without entries openraft also asks whether the peer has an entry. Only the peer can answer
         // that.
         let is_confirmed = rpc.entries.is_empty() && rpc.prev_log_id == self.matching;
@@ -192,21 +222,14 @@ impl<E: Engine> RaftNetwork<TypeConfig> for PeerNetwork<E> {
             self.notice = Some(self.notify_commit(rpc, option.hard_ttl()));
             return Ok(AppendEntriesResponse::Success);
         }
-        let message = append_request(&self.shared, &rpc, entries, last_sent);
-        let answer = self
-            .appends
-            .append(&self.shared.links, self.target, option.hard_ttl(), message)
-            .await
-            .map_err(unreachable)?;
-        self.answered = Some(sent);
-        let response = self.accept_answer(&rpc, last_sent, answer).await?;
-        self.matching = response.is_success().then_some(last_sent).flatten();
-        Ok(match response {
-            AppendEntriesResponse::Success if !has_all_entries => {
-                AppendEntriesResponse::PartialSuccess(last_sent)
-            }
-            other => other,
-        })
+        let (entries, last) = fitting_entries(&rpc, self.transfers.bytes_max());
+        let message = append_request(&self.shared, &rpc, entries, last);
+        let sent = Sent::now(rpc.prev_log_id, last);
+        let transfer = self
+            .transfers
+            .send(&self.shared, self.target, sent, message);
+        let ended = transfer.await;
+        self.accept_answer(&rpc, ended).await
     }
 
     async fn vote(
@@ -256,9 +279,7 @@ impl<E: Engine> RaftNetwork<TypeConfig> for PeerNetwork<E> {
         self.shared
             .check_known_disk(self.target)
             .map_err(|status| snapshot_failed(&status))?;
-        let length = snapshot.snapshot.len() as u64;
-        let deadline =
-            SNAPSHOT_ALLOWANCE + Duration::from_secs(length / SNAPSHOT_BYTES_PER_SECOND_MIN);
+        let deadline = SNAPSHOT_ALLOWANCE + transfer::time_for(snapshot.snapshot.len());
         let parts = snapshot::parts(self.shared.own_id, &vote, snapshot);
         let mut client = self
             .shared
@@ -315,12 +336,15 @@ fn append_request<E: Engine>(
 }
 
 /// The encoded entries that fit into one append, and the log id of the last one.
-fn fitting_entries(rpc: &AppendEntriesRequest<TypeConfig>) -> (Vec<Vec<u8>>, Option<LogId>) {
+fn fitting_entries(
+    rpc: &AppendEntriesRequest<TypeConfig>,
+    bytes_max: usize,
+) -> (Vec<Vec<u8>>, Option<LogId>) {
     let mut entries = Vec::with_capacity(rpc.entries.len());
     let mut reached = rpc.prev_log_id;
     let mut bytes = 0;
     for entry in &rpc.entries {
-        if bytes >= APPEND_BYTES_MAX {
+        if bytes >= bytes_max {
             break;
         }
         let encoded = entry::encode(entry);
@@ -431,15 +455,24 @@ mod tests {
 
     #[test]
     fn limits_the_bytes_of_an_append_but_always_sends_an_entry() {
-        assert_eq!(fitting_entries(&request(3, 10)).1, Some(id(3, 12)));
-        assert_eq!(fitting_entries(&request(5, 1 << 20)).1, Some(id(3, 11)));
-        assert_eq!(fitting_entries(&request(0, 0)), (vec![], Some(id(2, 9))));
+        assert_eq!(
+            fitting_entries(&request(3, 10), APPEND_BYTES_MAX).1,
+            Some(id(3, 12))
+        );
+        assert_eq!(
+            fitting_entries(&request(5, 1 << 20), APPEND_BYTES_MAX).1,
+            Some(id(3, 11))
+        );
+        assert_eq!(
+            fitting_entries(&request(0, 0), APPEND_BYTES_MAX),
+            (vec![], Some(id(2, 9)))
+        );
     }
 
     #[test]
     fn refuses_answers_that_openraft_would_panic_on() {
         let rpc = request(3, 10);
-        let last_sent = fitting_entries(&rpc).1;
+        let last_sent = fitting_entries(&rpc, APPEND_BYTES_MAX).1;
         let check = |response| check_append(&rpc, last_sent.as_ref(), &response).is_ok();
         assert!(check(AppendEntriesResponse::PartialSuccess(Some(id(
             3, 11

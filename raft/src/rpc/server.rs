@@ -36,7 +36,7 @@ use crate::peer::wire;
 use crate::planted::{Bug, Hostile};
 use crate::rpc::append_stream::{self, Stopped};
 use crate::shared::Shared;
-use crate::tasks::exchange;
+use crate::tasks::{exchange, pre_vote};
 
 /// Time limit between two parts of a snapshot.
 const PART_DEADLINE: Duration = Duration::from_secs(10);
@@ -207,6 +207,22 @@ impl<E: Engine> PeerService<E> {
         Ok(())
     }
 
+    /// Checks that this node may vote, and that the sender may get its vote.
+    fn check_candidate(&self, sender: u64) -> Result<(), Status> {
+        if !self.shared.accepts_candidate(sender) {
+            return Err(Status::permission_denied("the sender is not a voter"));
+        }
+        if !self.shared.may_vote() {
+            return Err(Status::failed_precondition("this node has no vote"));
+        }
+        if !self.shared.complaints.accepts_candidate(sender) {
+            return Err(Status::unavailable(
+                "this node has a grievance against the sender",
+            ));
+        }
+        Ok(())
+    }
+
     /// Receives the parts of a snapshot and checks their total length.
     async fn receive_snapshot(
         &self,
@@ -282,17 +298,7 @@ impl<E: Engine> Peer for PeerService<E> {
         if vote.committed || vote.leader_id.voted_for != Some(sender) {
             return Err(Status::permission_denied("the vote is not the sender's"));
         }
-        if !self.shared.accepts_candidate(sender) {
-            return Err(Status::permission_denied("the sender is not a voter"));
-        }
-        if !self.shared.may_vote() {
-            return Err(Status::failed_precondition("this node has no vote"));
-        }
-        if !self.shared.complaints.accepts_candidate(sender) {
-            return Err(Status::unavailable(
-                "this node has a grievance against the sender",
-            ));
-        }
+        self.check_candidate(sender)?;
         let mut last_log_id = message.last_log_id.map(wire::log_id_in);
         if Bug::ShortLogElected.planted() {
             let applied = self.shared.raft()?.metrics().borrow().last_applied;
@@ -321,6 +327,37 @@ impl<E: Engine> Peer for PeerService<E> {
             last_log_id: response.last_log_id.as_ref().map(wire::log_id_out),
             rows: wire::rows_out(&self.shared.memory.table()),
         }))
+    }
+
+    async fn pre_vote(
+        &self,
+        request: Request<v1::PreVoteRequest>,
+    ) -> Result<Response<v1::PreVoteResponse>, Status> {
+        let sender = self.shared.sender(&request, request.get_ref().sender)?;
+        self.check_candidate(sender)?;
+        let last_log_id = request.into_inner().last_log_id.map(wire::log_id_in);
+        let granted = pre_vote::would_vote(&self.shared, self.shared.raft()?, last_log_id);
+        Ok(self.answer(v1::PreVoteResponse { granted }))
+    }
+
+    async fn fitness(
+        &self,
+        request: Request<v1::FitnessRequest>,
+    ) -> Result<Response<v1::FitnessResponse>, Status> {
+        let sender = self.shared.sender(&request, request.get_ref().sender)?;
+        self.shared.check_own_leader(sender)?;
+        let is_fit = self.shared.may_vote() && self.shared.is_fit().await;
+        Ok(self.answer(v1::FitnessResponse { is_fit }))
+    }
+
+    async fn take_over(
+        &self,
+        request: Request<v1::TakeOverRequest>,
+    ) -> Result<Response<v1::TakeOverResponse>, Status> {
+        let sender = self.shared.sender(&request, request.get_ref().sender)?;
+        self.shared.check_own_leader(sender)?;
+        self.shared.last_contact.take_over(self.shared.lease());
+        Ok(self.answer(v1::TakeOverResponse {}))
     }
 
     async fn snapshot(
@@ -550,6 +587,15 @@ impl<E: Engine> Shared<E> {
             ));
         }
         self.raft()
+    }
+
+    /// Checks that this node follows `sender`.
+    fn check_own_leader(&self, sender: u64) -> Result<(), Status> {
+        let leader = self.raft()?.metrics().borrow().current_leader;
+        match leader == Some(sender) {
+            true => Ok(()),
+            false => Err(Status::failed_precondition("the sender does not lead")),
+        }
     }
 
     /// Whether this node may vote: it takes part in elections, the roster refers to its current

@@ -18,6 +18,8 @@
 //! may have a majority. Otherwise its higher term would depose the new leader, and the other nodes
 //! would give no vote until that leader's lease has ended.
 //!
+//! Before each campaign the node asks whether it would win, see `pre_vote`.
+//!
 //! A node without a vote never campaigns. A node also ignores its leader for a while if the leader
 //! keeps a RED (a signed order to stop) or a clock tick out of the journal, see `depose`. It then
 //! hears from no leader, although there is one. So it campaigns only if a majority has the same
@@ -33,21 +35,18 @@ use redlatch_types::Digest;
 use crate::engine::Engine;
 use crate::log::config::{Raft, Timing};
 use crate::shared::Shared;
+use crate::tasks::pre_vote;
 
 /// Pause before a node checks again whether it may campaign.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Campaigns whenever there is no leader, until openraft stops.
-pub(crate) async fn campaign_without_leader<E: Engine>(
-    shared: Arc<Shared<E>>,
-    raft: Raft,
-    timing: Timing,
-) {
+pub(crate) async fn campaign_without_leader<E: Engine>(shared: Arc<Shared<E>>, raft: Raft) {
     raft.runtime_config().elect(false);
     // The peers may have taken long to answer `Hello`. A leader needs a moment to reach this node.
     shared.last_contact.with_candidate();
     let (own_id, incarnation) = (shared.own_id, shared.memory.incarnation());
-    let lease = Duration::from_millis(timing.election_ms_max);
+    let (timing, lease) = (shared.timing, shared.lease());
     let metrics = raft.metrics();
     let mut campaigns = 0;
     loop {
@@ -72,13 +71,27 @@ pub(crate) async fn campaign_without_leader<E: Engine>(
             let _ = world::timeout(left, shared.last_contact.repeat.notified()).await;
         } else if shared.may_vote() && shared.complaints.may_campaign() {
             campaigns += 1;
-            shared.last_contact.campaign();
-            // Fails only if openraft has stopped.
-            let _ = raft.trigger().elect().await;
+            campaign(&shared, &raft).await;
         } else {
             world::sleep(RETRY_PAUSE).await;
         }
     }
+}
+
+/// Campaigns if a majority would vote for this node. Otherwise the node waits again.
+async fn campaign<E: Engine>(shared: &Shared<E>, raft: &Raft) {
+    let contacts = shared.last_contact.count();
+    let would_win = pre_vote::would_win(shared).await;
+    if shared.last_contact.count() != contacts {
+        // This node has heard from a leader meanwhile, or has given its vote.
+        return;
+    }
+    if !would_win {
+        return shared.last_contact.with_candidate();
+    }
+    shared.last_contact.campaign();
+    // Fails only if openraft has stopped.
+    let _ = raft.trigger().elect().await;
 }
 
 /// The random time before a campaign. A hash makes it the same in every run, and different for two

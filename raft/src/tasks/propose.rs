@@ -203,13 +203,8 @@ impl<E: Engine> Proposer<E> {
             self.shared.publish_step(None);
             return WriteMode::Open;
         }
-        if self.change.is_some() {
-            // During a handover nothing is written, because the next leader must have the whole
-            // log.
-            return match self.shared.step() {
-                Some(Step::HandOver) => WriteMode::Paused,
-                _ => WriteMode::Open,
-            };
+        if self.change.is_some() || self.shared.is_handing_over() {
+            return self.write_mode();
         }
         let step = change::next_step(&self.shared, &self.raft);
         self.shared.publish_step(Some(step));
@@ -225,9 +220,14 @@ impl<E: Engine> Proposer<E> {
         if (&mut change).now_or_never().is_none() {
             self.change = Some(change);
         }
-        match step {
-            Step::HandOver => WriteMode::Paused,
-            _ => WriteMode::Open,
+        self.write_mode()
+    }
+
+    /// During a handover nothing is written, because the next leader must have the whole log.
+    fn write_mode(&self) -> WriteMode {
+        match self.shared.is_handing_over() {
+            true => WriteMode::Paused,
+            false => WriteMode::Open,
         }
     }
 

@@ -1,12 +1,7 @@
 //! `one_effect_per_capability`: an intent is decided once, its capability is consumed once, and the effect of
 //! its marker is claimed once.
-//!
-//! Every step consumes a token that the previous step produced. The check finds a token that is consumed twice.
-//! An outcome may be reported again, because an unknown outcome may become known.
 
-use std::collections::BTreeMap;
-
-use redlatch_types::Digest;
+use redlatch_promises::steps;
 
 use super::Invariant;
 use crate::history::History;
@@ -19,20 +14,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
-    let mut consumed_at: BTreeMap<Digest, u64> = BTreeMap::new();
-    let intent_steps = history.journal.intent_steps.iter();
-    for (position, intent_step) in intent_steps.filter(|(_, intent_step)| intent_step.is_positive())
-    {
-        let first = intent_step
-            .consumes
-            .and_then(|consumes| consumed_at.insert(consumes, *position));
-        if let Some(first) = first {
-            return Err(format!(
-                "{intent_step:?} at {position} consumes a token that was consumed at {first}"
-            ));
-        }
-    }
-    Ok(())
+    steps::check_single_use(&history.journal.intent_steps)
 }
 
 #[cfg(test)]

@@ -1,15 +1,9 @@
 //! `steps_in_order`: an intent is decided, prepared, committed and claimed in this order.
-//!
-//! Each step produces a token, which the next step consumes: a freeze produces the intent's digest, a decision
-//! a capability, and so on ([`crate::journal`]). The check looks up which step produced the consumed token.
 
-use std::collections::BTreeMap;
-
-use redlatch_types::Digest;
+use redlatch_promises::steps;
 
 use super::Invariant;
 use crate::history::History;
-use crate::journal::IntentStep;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "steps_in_order",
@@ -19,42 +13,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 };
 
 fn check(history: &History) -> Result<(), String> {
-    // By token: the step that produced it.
-    let mut producers: BTreeMap<Digest, &IntentStep> = BTreeMap::new();
-    for (position, step) in &history.journal.intent_steps {
-        let allowed = allowed_producers(step.step);
-        let producer = step.consumes.and_then(|token| producers.get(&token));
-        let is_in_order = match producer {
-            // A claim or a report names only its transaction, so its intent may be unknown.
-            Some(producer) => {
-                allowed.contains(&producer.step)
-                    && (step.intent.is_none() || step.intent == producer.intent)
-            }
-            None => allowed.is_empty(),
-        };
-        if !is_in_order {
-            let found = producer.map_or("nothing".to_owned(), |it| format!("{it:?}"));
-            return Err(format!(
-                "{step:?} at {position} must follow {} of the same intent, but follows {found}",
-                allowed.join(" or ")
-            ));
-        }
-        producers.insert(step.produces, step);
-    }
-    Ok(())
-}
-
-/// The steps whose token a step may consume. Empty for a step that consumes none: a freeze, and the order to
-/// undo an effect.
-fn allowed_producers(step: &str) -> &'static [&'static str] {
-    match step {
-        "authorized" => &["frozen"],
-        "prepared" => &["authorized"],
-        "committed" => &["prepared"],
-        "effect_claimed" => &["committed"],
-        "effect_reported" => &["committed", "rollback_ordered"],
-        _ => &[],
-    }
+    steps::check_order(&history.journal.intent_steps)
 }
 
 #[cfg(test)]

@@ -254,7 +254,7 @@ pub(super) async fn snapshot(world: &mut World) -> Result<Counts, Failure> {
 }
 
 /// Appends many entries that change nothing, with a checkpoint near the end.
-async fn many_entries(world: &mut World) -> Result<(), Failure> {
+pub(super) async fn many_entries(world: &mut World) -> Result<(), Failure> {
     let nothing = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
     let nothing = nothing.to_canonical();
     for at in 0..ENTRIES_AWAY {

@@ -65,7 +65,7 @@ pub(super) async fn split_votes(world: &mut World, options: &Options) -> Result<
     Ok(load.counts())
 }
 
-/// One node campaigns alone for a minute and then reconnects.
+/// One node is alone for a minute and then reconnects.
 pub(super) async fn partition_heal(world: &mut World) -> Result<Counts, Failure> {
     let load = Workload::start(
         world,

@@ -12,7 +12,10 @@
 //! | `rolled_back_disk` | a node restarts with an older image of its disk |
 //! | `wiped_disk` | a node restarts with an empty disk |
 //! | `snapshot_install` | a node was down for so long that the log entries it needs are purged |
-//! | `partition_heal` | one node campaigns alone for a minute and reconnects |
+//! | `partition_heal` | one node is alone for a minute and reconnects |
+//! | `follower_returns` | a follower is cut off for three seconds: the leader stays |
+//! | `narrow_link` | a follower catches up behind 5 Mbit/s, and then the majority needs it |
+//! | `leader_loses_parties` | the leader alone cannot reach the sentinel, or two verifiers: another node takes over |
 //! | `deposed_leader_status` | a client asks a leader that is cut off whether anything is latched |
 //! | `clock_step` | one clock is wrong by an hour, then by two minutes in the other direction |
 //! | `organism` | verifiers, sentinel and actuator decide and stop; some of them are killed |
@@ -53,6 +56,7 @@ mod gates;
 mod hostile_coordinator;
 mod hostile_stops;
 mod leaders;
+mod links;
 mod missions;
 mod organism;
 mod parties;
@@ -129,7 +133,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 40] = [
+pub const ALL: [Scenario; 43] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -184,6 +188,21 @@ pub const ALL: [Scenario; 40] = [
         name: "partition_heal",
         nodes: 3,
         run: |world, _| Box::pin(leaders::partition_heal(world)),
+    },
+    Scenario {
+        name: "follower_returns",
+        nodes: 3,
+        run: |world, _| Box::pin(links::follower_returns(world)),
+    },
+    Scenario {
+        name: "narrow_link",
+        nodes: 3,
+        run: |world, _| Box::pin(links::narrow(world)),
+    },
+    Scenario {
+        name: "leader_loses_parties",
+        nodes: 3,
+        run: |world, _| Box::pin(links::leader_loses_parties(world)),
     },
     Scenario {
         name: "deposed_leader_status",
@@ -386,4 +405,17 @@ fn expect(condition: bool, message: impl FnOnce() -> String) -> Result<(), Failu
     } else {
         Err(Failure::Unexpected(message()))
     }
+}
+
+/// The highest term that any node knows.
+fn highest_term(world: &World) -> u64 {
+    let rafts = world.seats().filter_map(|seat| seat.raft());
+    rafts.map(|raft| raft.metrics().term).max().unwrap_or(0)
+}
+
+fn expect_new_terms_at_most(world: &World, before: u64, limit: u64) -> Result<(), Failure> {
+    let count = highest_term(world) - before;
+    expect(count <= limit, || {
+        format!("{count} new terms, expected at most {limit}")
+    })
 }

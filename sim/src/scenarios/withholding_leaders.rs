@@ -9,7 +9,7 @@ use redlatch_types::records::RedScope;
 use super::hostile_coordinator::{AGENT, HostileCoordinator};
 use super::leaders::state_time_is_honest;
 use super::organism::subject;
-use super::{another_leader, expect, first_leader};
+use super::{another_leader, expect, expect_new_terms_at_most, first_leader, highest_term};
 use crate::faults::Fault;
 use crate::history::Fact;
 use crate::liveness::settle;
@@ -200,19 +200,6 @@ fn sign_reds(world: &World, load: &Workload, count: u64) {
         let scopes = (1..=count).map(|agent| RedScope::Subject(subject(agent)));
         reds(&load, &mut outbox, scopes.collect(), None, &mut rng).await;
     });
-}
-
-/// The highest term that any node knows.
-fn highest_term(world: &World) -> u64 {
-    let rafts = world.seats().filter_map(|seat| seat.raft());
-    rafts.map(|raft| raft.metrics().term).max().unwrap_or(0)
-}
-
-fn expect_new_terms_at_most(world: &World, before: u64, limit: u64) -> Result<(), Failure> {
-    let count = highest_term(world) - before;
-    expect(count <= limit, || {
-        format!("{count} new terms, expected at most {limit}")
-    })
 }
 
 fn state_time(world: &World) -> u64 {

@@ -147,6 +147,14 @@ planted! {
 }
 
 #[test]
+fn each_stalling_fault_fails_its_scenario() {
+    for fault in &planted::STALLING {
+        let (code, text) = run(fault, 1, &["--plant", fault.name]);
+        assert_eq!(code, Some(1), "{} must fail the run:\n{text}", fault.name);
+    }
+}
+
+#[test]
 fn every_planted_fault_is_tested() {
     let all = planted::ALL.iter().map(|it| it.name.replace('-', "_"));
     assert_eq!(all.collect::<Vec<_>>(), TESTED);

@@ -65,7 +65,7 @@ pub use failure::{Failed, NotTrusted, Rejection, failed, status_text};
 #[cfg(all(feature = "outside-http", not(madsim)))]
 pub use https::{HttpError, HttpService};
 #[cfg(madsim)]
-pub use world::{Arrival, Fate, watch};
+pub use world::{Arrival, Fate, delay, watch};
 pub use world::{
     CallPermit, CallerHeader, Credentials, Dialer, Link, Listener, Routes, call_permit, caller,
     serve,

@@ -3,21 +3,24 @@
 //! The admission rule is the real one, but it is checked per request instead of per connection. Certificates, keys and
 //! limits have no effect here. Tests over real sockets cover them.
 //!
-//! The owner of the simulation can [`watch`] arriving calls, and drop some of them.
+//! The owner of the simulation can [`watch`] arriving calls, and drop some of them. It can also [`delay`]
+//! messages by their size.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::future::Future;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use redlatch_types::OrganismId;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::codegen::{BoxFuture, BoxMessageStream, Service};
+use tonic::codegen::{BoxFuture, BoxMessage, BoxMessageStream, Service};
 use tonic::metadata::MetadataMap;
 use tonic::service::Interceptor;
 use tonic::transport::server::Router;
@@ -58,14 +61,22 @@ pub enum Fate {
 }
 
 type Watcher = Box<dyn Fn(Arrival<'_>) -> Fate>;
+type Delay = Box<dyn Fn([&PeerIdentity; 2], &dyn Any) -> Duration>;
 
 thread_local! {
     static WATCHER: RefCell<Option<Watcher>> = const { RefCell::new(None) };
+    static DELAY: RefCell<Option<Delay>> = const { RefCell::new(None) };
 }
 
 /// Calls `watcher` for every call that arrives in this thread's simulation. Replaces the previous watcher.
 pub fn watch(watcher: impl Fn(Arrival<'_>) -> Fate + 'static) {
     WATCHER.set(Some(Box::new(watcher)));
+}
+
+/// Lets every message of a request in this thread's simulation arrive later, by the time that `delay` returns for its
+/// caller, its callee and the message. Replaces the previous function.
+pub fn delay(delay: impl Fn([&PeerIdentity; 2], &dyn Any) -> Duration + 'static) {
+    DELAY.set(Some(Box::new(delay)));
 }
 
 /// When a request was sent. The simulated network carries request extensions to the receiver.
@@ -80,6 +91,22 @@ struct Route {
 }
 
 impl Route {
+    /// Waits as long as a message takes on this route.
+    fn travel(
+        &self,
+        message: Option<&Result<BoxMessage, Status>>,
+    ) -> impl Future<Output = ()> + use<> {
+        let delay = DELAY.with_borrow(|delay| match (delay, message) {
+            (Some(delay), Some(Ok(message))) => delay([&self.caller, &self.callee], &**message),
+            _ => Duration::ZERO,
+        });
+        async move {
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
+            }
+        }
+    }
+
     /// Asks the watcher, if there is one.
     fn fate(&self, sent: Option<Instant>) -> Fate {
         WATCHER.with_borrow(|watcher| {
@@ -107,6 +134,7 @@ fn watched(route: Route, messages: BoxMessageStream) -> BoxMessageStream {
             if !is_first && route.fate(None) == Fate::Lost {
                 std::future::pending::<()>().await;
             }
+            route.travel((!is_first).then_some(&message)).await;
             Some((message, (route, messages, false)))
         },
     ))
@@ -331,8 +359,13 @@ where
         }
         match rule.check(request.metadata()) {
             Ok(()) => {
-                let request = request.map(|messages| watched(route, messages));
-                self.service.call((path, request))
+                // The service expects its first message at once, so the whole call waits for that message.
+                let mut request = request.map(StreamExt::peekable);
+                let first = Pin::new(request.get_mut()).peek().now_or_never().flatten();
+                let travel = route.travel(first);
+                let request = request.map(|messages| watched(route, messages.boxed()));
+                let call = self.service.call((path, request));
+                Box::pin(travel.then(|()| call))
             }
             Err(status) => Box::pin(async move { Err(status) }),
         }

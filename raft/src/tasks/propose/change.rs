@@ -5,31 +5,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use openraft::{ChangeMembers, EmptyNode, RaftMetrics, ServerState};
+use openraft::{ChangeMembers, EmptyNode};
 use redlatch_link::world;
 use redlatch_types::NodeId;
 
 use crate::engine::Engine;
 use crate::log::config::Raft;
-use crate::members::membership::{MembershipView, Step};
+use crate::members::membership::{CAUGHT_UP_ENTRIES, MembershipView, Step};
 use crate::shared::Shared;
-
-/// A node has caught up if it lacks at most this many entries. They take only a moment to write.
-const CAUGHT_UP_ENTRIES: u64 = 64;
-
-/// Time limit for the other nodes to elect a new leader.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::tasks::handover::hand_over;
 
 /// Pause after openraft has refused a step, so that the proposer does not retry in a tight loop.
 const MEMBERSHIP_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The next step.
 pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Step {
-    let metrics = raft.metrics();
-    let metrics = metrics.borrow();
+    let metrics = raft.metrics().borrow().clone();
     let membership = metrics.membership_config.membership();
     let last = metrics.last_log_index.unwrap_or_default();
     let replication = metrics.replication.iter().flatten();
@@ -61,38 +54,12 @@ pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Step {
     .next()
 }
 
-/// Sends nothing until another node leads, or until the time limit.
-async fn hand_over<E: Engine>(shared: &Shared<E>, raft: &Raft) {
-    let _silence = SilenceGuard::new(&shared.is_handing_over);
-    let has_lost = |it: &RaftMetrics<u64, EmptyNode>| it.state != ServerState::Leader;
-    let mut metrics = raft.metrics();
-    let lost = metrics.wait_for(has_lost);
-    // If no other node leads by then, this leader continues and tries again later.
-    let _ = world::timeout(HANDOVER_TIMEOUT, lost).await;
-}
-
-/// Keeps the leader silent until it is dropped. A step is dropped when its term ends.
-struct SilenceGuard<'a>(&'a AtomicBool);
-
-impl<'a> SilenceGuard<'a> {
-    fn new(flag: &'a AtomicBool) -> SilenceGuard<'a> {
-        flag.store(true, Ordering::Relaxed);
-        SilenceGuard(flag)
-    }
-}
-
-impl Drop for SilenceGuard<'_> {
-    fn drop(&mut self) {
-        self.0.store(false, Ordering::Relaxed);
-    }
-}
-
 /// Makes a step and waits until openraft has committed it. For a joint step these are two entries.
 pub(super) async fn make_step<E: Engine>(shared: Arc<Shared<E>>, raft: Raft, step: Step) {
     let only = |node: NodeId| BTreeSet::from([node.0]);
     let change = match step {
         Step::Followed | Step::Await(_) => return,
-        Step::HandOver => return hand_over(&shared, &raft).await,
+        Step::HandOver => return hand_over(&shared, &raft, None).await,
         Step::Close => ChangeMembers::AddVoterIds(BTreeSet::new()),
         Step::Drop(node) => ChangeMembers::RemoveNodes(only(node)),
         Step::AddLearner(node) => ChangeMembers::AddNodes(BTreeMap::from([(node.0, EmptyNode {})])),

@@ -1,0 +1,45 @@
+//! Whether this node could do a leader's work: it has space for new work, and it reaches the
+//! sentinel and enough verifiers. A leader that cannot hands over to a node that can.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+
+use futures::FutureExt;
+use futures::future::join_all;
+use redlatch_raft::engine::Engine;
+use redlatch_types::limits::GROUP_SIGNERS;
+use redlatch_types::records::RosterVerifier;
+
+use crate::context::NodeContext;
+
+/// Runs until it is aborted.
+pub(crate) async fn hand_over_when_unfit<E: Engine>(context: Arc<NodeContext<E>>) {
+    let node = Arc::downgrade(&context);
+    let probe = move || {
+        is_fit(Weak::clone(&node))
+            .map(|it| it == Some(true))
+            .boxed()
+    };
+    context.raft.hand_over_when_unfit(probe).await;
+}
+
+/// `None` before the genesis, and while the node stops.
+async fn is_fit<E: Engine>(node: Weak<NodeContext<E>>) -> Option<bool> {
+    let context = node.upgrade()?;
+    let parties = context.parties.get()?;
+    let verifiers = context.raft.read(|state| {
+        let governance = state.authority.governance.as_ref()?;
+        Some(governance.roster.verifiers.clone())
+    })?;
+    let probes = verifiers.iter().map(|it| parties.reaches(&it.verifier_id));
+    let (has_sentinel, reached) = futures::join!(parties.reaches_sentinel(), join_all(probes));
+    let reached = verifiers.iter().zip(reached).filter(|(_, it)| *it);
+    let has_quorum = can_decide(reached.map(|(verifier, _)| verifier));
+    Some(has_sentinel && has_quorum && context.disk.full().is_none())
+}
+
+/// A decision needs verifiers of three failure domains.
+fn can_decide<'a>(verifiers: impl Iterator<Item = &'a RosterVerifier>) -> bool {
+    let domains: BTreeSet<_> = verifiers.map(|it| &it.failure_domain).collect();
+    domains.len() >= GROUP_SIGNERS
+}

@@ -1,0 +1,147 @@
+//! What the events of a journal say about intents and stops.
+
+use std::collections::BTreeSet;
+
+use redlatch_types::event::Event;
+use redlatch_types::records::{RedScope, SovereignActionIntentV1};
+use redlatch_types::{
+    Digest, EventId, GroundNumber, IntentDigest, LatchNumber, SubjectId, TransactionId,
+};
+
+/// What a leaf of the journal says, as far as the checks need it. A leaf is one event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fact {
+    /// An intent was frozen.
+    Frozen {
+        /// Idempotency key of the command.
+        event: EventId,
+        /// The intent.
+        intent: IntentDigest,
+        /// Every scope whose stop covers the intent.
+        scopes: BTreeSet<RedScope>,
+    },
+    /// An intent was withdrawn.
+    Withdrawn {
+        /// Idempotency key of the command.
+        event: EventId,
+        /// The intent.
+        intent: IntentDigest,
+    },
+    /// An intent took a step that needs permission.
+    Positive {
+        /// The step.
+        step: Step,
+        /// The intent.
+        intent: IntentDigest,
+        /// The transaction, if there is one yet.
+        transaction: Option<TransactionId>,
+    },
+    /// The gate claimed the effect of this transaction.
+    Claimed(TransactionId),
+    /// A RED was latched.
+    Latched {
+        /// Digest of the sentinel's record.
+        record: Digest,
+        /// Number of the latch.
+        number: LatchNumber,
+        /// Number of its ground: the reason that keeps the scopes frozen until a reset.
+        ground: GroundNumber,
+        /// The scopes that its ground freezes.
+        scopes: BTreeSet<RedScope>,
+    },
+    /// The stop of a latch is complete.
+    Terminal(LatchNumber),
+    /// An act of the root froze these scopes.
+    RootActed {
+        /// Number of its ground.
+        ground: GroundNumber,
+        /// The scopes that its ground freezes.
+        scopes: BTreeSet<RedScope>,
+    },
+    /// These grounds were reset: their scopes are no longer frozen.
+    Reset(BTreeSet<GroundNumber>),
+    /// A change of the organism took effect.
+    Activated(TransactionId),
+    /// Any other event, by its name.
+    Other(&'static str),
+}
+
+/// A step that needs permission.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Step {
+    /// Decided, with a new capability.
+    Authorized,
+    /// The capability is consumed.
+    Prepared,
+    /// The marker is written.
+    Committed,
+}
+
+/// What an event says.
+pub fn fact_of_event(event: &Event) -> Fact {
+    match event {
+        Event::Frozen(digest, _, intent, origin) => Fact::Frozen {
+            event: origin.event_id,
+            intent: *digest,
+            scopes: covering_scopes(*digest, intent),
+        },
+        Event::Withdrawn(intent, origin) => Fact::Withdrawn {
+            event: origin.event_id,
+            intent: *intent,
+        },
+        Event::Authorized(authorized) => Fact::Positive {
+            step: Step::Authorized,
+            intent: authorized.decision.binding.intent_digest,
+            transaction: None,
+        },
+        Event::Prepared(id, transaction) => Fact::Positive {
+            step: Step::Prepared,
+            intent: transaction.binding.intent_digest,
+            transaction: Some(*id),
+        },
+        Event::Committed(marker) => Fact::Positive {
+            step: Step::Committed,
+            intent: marker.intent_digest,
+            transaction: Some(marker.transaction_id),
+        },
+        Event::EffectClaimed(id, ..) => Fact::Claimed(*id),
+        Event::RedLatched(receipt, _, ground, record) => Fact::Latched {
+            record: record.digest(),
+            number: receipt.latch_epoch,
+            ground: ground.number,
+            scopes: ground.scopes.iter().cloned().collect(),
+        },
+        Event::RootActed(_, Some(ground), _) => Fact::RootActed {
+            ground: ground.number,
+            scopes: ground.scopes.iter().cloned().collect(),
+        },
+        Event::SafetyTerminal(latch, _) => Fact::Terminal(*latch),
+        Event::GroundsReset(grounds) => Fact::Reset(grounds.iter().copied().collect()),
+        Event::Activated(id, ..) => Fact::Activated(*id),
+        other => Fact::Other(other.word()),
+    }
+}
+
+/// Every subject that an intent names.
+pub fn involved_subjects(intent: &SovereignActionIntentV1) -> BTreeSet<SubjectId> {
+    let subjects = [
+        Some(&intent.decision_subject_id),
+        Some(&intent.caller_subject_id),
+        Some(&intent.proposer_subject_id),
+        intent.executor_subject_id_optional.as_ref(),
+        intent.promotion_target_subject_id_optional.as_ref(),
+    ];
+    subjects.into_iter().flatten().cloned().collect()
+}
+
+/// Every scope whose stop covers an intent. The product has its own `covers`; this function does not use it,
+/// so that a defect there shows.
+fn covering_scopes(digest: IntentDigest, intent: &SovereignActionIntentV1) -> BTreeSet<RedScope> {
+    let subjects = involved_subjects(intent).into_iter();
+    let mut scopes: BTreeSet<RedScope> = subjects.map(RedScope::Subject).collect();
+    scopes.insert(RedScope::Intent(digest));
+    scopes.insert(RedScope::ActionClass(intent.action));
+    scopes.insert(RedScope::Everything);
+    scopes.extend(intent.mission_id_optional.clone().map(RedScope::Mission));
+    scopes
+}

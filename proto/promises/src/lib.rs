@@ -1,0 +1,15 @@
+//! `redlatch-promises`, the checks of a journal that the simulator and `redlatch chaos` share. Pure.
+//!
+//! ```text
+//!   events ─┬─▶ facts ─▶ latches: nothing positive in a stopped scope
+//!           └─▶ steps: each permission in its order, and once
+//! ```
+//!
+//! Each check returns the first contradiction as a sentence. This crate must not use the rules of `redlatch-journal`,
+//! because it would repeat their mistakes.
+
+#![forbid(unsafe_code)]
+
+pub mod facts;
+pub mod latches;
+pub mod steps;

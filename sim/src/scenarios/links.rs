@@ -1,0 +1,114 @@
+//! Scenarios about single links that are narrow or broken. No such link may stop decisions, or depose a leader that
+//! can do its work.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_raft::proposal_queues::Class;
+use redlatch_types::limits::COMMAND_BYTES_MAX;
+
+use super::disks::many_entries;
+use super::organism::{FREE_AGENT, START_TIMEOUT, final_counts, land, wait_until_ready};
+use super::{expect, expect_new_terms_at_most, first_leader, highest_term};
+use crate::faults::Fault;
+use crate::liveness::{SETTLE_TIMEOUT, settle};
+use crate::organism::{SENTINEL, VERIFIERS};
+use crate::parties::Parties;
+use crate::party_faults::{Party, PartyFault, all_parties};
+use crate::workload::{Counts, Workload};
+use crate::world::{Failure, World};
+
+/// A follower returns behind a narrow link. It needs a snapshot and large entries, and then the majority needs it.
+pub(super) async fn narrow(world: &mut World) -> Result<Counts, Failure> {
+    let load = Workload::idle(world);
+    let leader = first_leader(world).await?;
+    let slow = world.next_node(leader);
+    world.run(Duration::from_secs(2)).await?;
+    world.apply_fault(Fault::Kill(slow));
+    many_entries(world).await?;
+    for _ in 0..3 {
+        commit_large_entry(world).await?;
+    }
+    let term = highest_term(world);
+    world.apply_fault(Fault::Narrow(slow));
+    world.start(slow);
+    let has_caught_up = |world: &World| {
+        let (own, (_, leader)) = (world.seat(slow).raft()?.metrics(), world.leader()?);
+        let has_all = own.applied_position.entry == leader.applied_position().entry;
+        (has_all && own.snapshot_index.is_some() && own.leaves_missing == 0).then_some(())
+    };
+    let what = "the follower behind the narrow link has caught up";
+    world.until(what, SETTLE_TIMEOUT, has_caught_up).await?;
+    world.apply_fault(Fault::Kill(world.next_node(slow)));
+    commit_large_entry(world).await?;
+    expect_new_terms_at_most(world, term, 0)?;
+    settle(world, &load, &[]).await?;
+    Ok(load.counts())
+}
+
+/// Commits nearly 1 MiB of commands that the journal refuses.
+async fn commit_large_entry(world: &mut World) -> Result<(), Failure> {
+    let (_, raft) = world
+        .until("a leader", SETTLE_TIMEOUT, World::leader)
+        .await?;
+    let command = |_| {
+        raft.propose(
+            Class::Safety,
+            vec![0; COMMAND_BYTES_MAX - 1_024],
+            SETTLE_TIMEOUT,
+        )
+    };
+    let outcomes = join_all((0..4).map(command)).await;
+    let error = outcomes.into_iter().find_map(Result::err);
+    expect(error.is_none(), || {
+        format!("a large entry is not committed: {error:?}")
+    })
+}
+
+/// The leader alone cannot reach the sentinel, then two verifiers. At last no node reaches the sentinel.
+pub(super) async fn leader_loses_parties(world: &mut World) -> Result<Counts, Failure> {
+    let parties = Parties::start_all(world);
+    let load = Workload::idle(world);
+    first_leader(world).await?;
+    wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
+    let outages: [(&[Party], _); 2] = [
+        (&[SENTINEL], "without the sentinel"),
+        (&[VERIFIERS[2].0, VERIFIERS[3].0], "without two verifiers"),
+    ];
+    for (lost, purpose) in outages {
+        let (leader, term) = (first_leader(world).await?, highest_term(world));
+        for party in lost {
+            parties.apply_fault(PartyFault::CutFromNode(party, leader));
+        }
+        land(world, &parties, &load, FREE_AGENT, purpose).await?;
+        world.run(Duration::from_secs(10)).await?;
+        expect_new_terms_at_most(world, term, 1)?;
+        parties.apply_fault(PartyFault::Heal);
+    }
+    let term = highest_term(world);
+    parties.apply_fault(PartyFault::CutFromAllNodes(SENTINEL));
+    world.run(Duration::from_secs(30)).await?;
+    expect_new_terms_at_most(world, term, 0)?;
+    parties.apply_fault(PartyFault::Heal);
+    land(world, &parties, &load, FREE_AGENT, "last").await?;
+    settle(world, &load, &[]).await?;
+    final_counts(&parties, &load)
+}
+
+/// A follower with the whole log is cut off and returns: from all nodes, then from the leader alone.
+pub(super) async fn follower_returns(world: &mut World) -> Result<Counts, Failure> {
+    let load = Workload::idle(world);
+    let leader = first_leader(world).await?;
+    let follower = world.next_node(leader);
+    world.run(Duration::from_secs(2)).await?;
+    let term = highest_term(world);
+    for fault in [Fault::Isolate(follower), Fault::HalfOpen(leader, follower)] {
+        world.apply_fault(fault);
+        world.run(Duration::from_secs(3)).await?;
+        world.apply_fault(Fault::Heal);
+        world.run(Duration::from_secs(5)).await?;
+        expect_new_terms_at_most(world, term, 0)?;
+    }
+    settle(world, &load, &[]).await?;
+    Ok(load.counts())
+}
