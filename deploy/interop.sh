@@ -16,6 +16,15 @@ if [ ! -x "$programs/bin/gitea" ]; then
     micromamba create --quiet --yes --prefix "$programs" --channel conda-forge --no-deps "gitea=$gitea"
 fi
 
+# conda-forge has no promtool. Debian 12 packs it with a server, so the package is unpacked and not installed.
+unpacked="$CARGO_TARGET_DIR/interop/promtool"
+PATH="$PATH:$unpacked/usr/bin"
+if ! command -v promtool >/dev/null 2>&1; then
+    if [ "$(id -u)" -eq 0 ]; then apt-get update --quiet=2; fi
+    mkdir -p "$unpacked"
+    (cd "$unpacked" && { apt-get download promtool 2>/dev/null || apt-get download prometheus; } && dpkg-deb --extract ./*.deb . && rm ./*.deb)
+fi
+
 # The same selection as in deploy/test.sh, so that nothing is compiled twice.
 cargo build --workspace --exclude redlatch-sim --bins --tests
 export PATH="$CARGO_TARGET_DIR/debug:$programs/bin:$PATH"

@@ -117,7 +117,7 @@ begin() {
 
 begin redlatch
 put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,backup.service,backup.timer}
-put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/alerts.yml
+put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/{alerts.yml,grafana.json}
 "$binaries/redlatch" manual --out "$root/usr/share/man/man1" 2>/dev/null
 gzip -9n "$root"/usr/share/man/man1/*.1
 for file in bash:bash-completion/completions/redlatch zsh:zsh/vendor-completions/_redlatch fish:fish/vendor_completions.d/redlatch.fish; do

@@ -1,5 +1,5 @@
 //! Checks that docs/reference/metrics.md lists exactly the metrics of the shipped code, and that the alerting
-//! rules use no others.
+//! rules and the Grafana board use no others.
 //!
 //! The page lists metrics in the first column of its tables, in backticks. The code names them in
 //! `CounterName`, `GaugeName` and `HistogramName`.
@@ -9,6 +9,7 @@ use crate::source::{self, Source};
 
 const PAGE: &str = "docs/reference/metrics.md";
 const ALERTS: &str = "deploy/config/alerts.yml";
+const BOARD: &str = "deploy/config/grafana.json";
 const KINDS: [&str; 3] = [
     "CounterName::new(",
     "GaugeName::new(",
@@ -80,18 +81,19 @@ fn mismatches(page: &str, sources: &[Source]) -> Vec<Finding> {
     findings
 }
 
-/// Finds metrics of redlatch in alerting rules that the page does not list. Such a rule never fires.
-fn unknown_in_alerts(alerts: &str, page: &str) -> Vec<Finding> {
+/// Finds metrics of redlatch in the queries of a file that the page does not list. Such a query never has a result.
+fn unknown_in_queries(path: &str, text: &str, page: &str) -> Vec<Finding> {
     let listed = listed(page);
     let mut findings = Vec::new();
-    for (number, line) in (1..).zip(alerts.lines()) {
-        let Some((_, condition)) = line.split_once("expr: ") else {
+    for (number, line) in (1..).zip(text.lines()) {
+        let Some((_, query)) = line.split_once("expr") else {
             continue;
         };
-        let words = condition.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+        let words = query.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
         for name in words.filter(|it| it.starts_with("redlatch_")) {
-            if !listed.iter().any(|(_, it)| it == name) {
-                findings.push(Finding::new(ALERTS, number, format!("{name} is unknown")));
+            let metric = name.replace("_seconds_bucket", "_seconds");
+            if !listed.iter().any(|(_, it)| *it == metric) {
+                findings.push(Finding::new(path, number, format!("{name} is unknown")));
             }
         }
     }
@@ -99,16 +101,26 @@ fn unknown_in_alerts(alerts: &str, page: &str) -> Vec<Finding> {
 }
 
 #[test]
-fn alerting_rules_use_only_listed_metrics() {
+fn alerting_rules_and_the_board_use_only_listed_metrics() {
     let read = |path| source::read(&redlatch_tests::repository(), path);
-    assert_no_findings(
-        unknown_in_alerts(&read(ALERTS), &read(PAGE)),
-        "Use the names of docs/reference/metrics.md.",
-    );
+    serde_json::from_str::<serde_json::Value>(&read(BOARD)).expect("the board must be JSON");
+    for path in [ALERTS, BOARD] {
+        assert!(
+            unknown_in_queries(path, &read(path), "").len() > 5,
+            "{path} is not read"
+        );
+        assert_no_findings(
+            unknown_in_queries(path, &read(path), &read(PAGE)),
+            "Use the names of docs/reference/metrics.md.",
+        );
+    }
     let page = "| `redlatch_a_used_bytes` | | x |\n";
     let alerts =
         "- expr: redlatch_a_used_bytes > 1\n- expr: redlatch_a_used_bytes / redlatch_b_bytes > 1\n";
-    assert_eq!(places(&unknown_in_alerts(alerts, page)), [(ALERTS, 2)]);
+    assert_eq!(
+        places(&unknown_in_queries(ALERTS, alerts, page)),
+        [(ALERTS, 2)]
+    );
 }
 
 #[test]

@@ -1,8 +1,14 @@
 //! `redlatch status`.
 
+use std::io::{IsTerminal, stdout};
+use std::time::Duration;
+
+use clap::Args;
 use redlatch_client::answer::{AskedVerifier, Certificate, Node, Pinned, State, Status};
-use redlatch_client::escape;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_client::{Client, escape};
+use redlatch_link::world;
+use redlatch_terminal::output::{self, Format, Reader};
+use redlatch_terminal::{Common, Done};
 use redlatch_types::limits::{HOUR_MS, PROOF_LEVEL};
 
 /// Nothing is stopped, a majority with a leader answers, and no needed party is known to be down.
@@ -12,14 +18,49 @@ const EXIT_ERROR: u8 = 1;
 /// Something is latched, frozen or held.
 const EXIT_STOPPED: u8 = 2;
 
-pub(crate) async fn run(common: &Common) -> Done {
-    let report = common.client("operator")?.status().await?;
+/// Pause between two answers of `--watch`.
+const WATCH_PAUSE: Duration = Duration::from_secs(1);
+/// Moves the cursor to the top, and clears the screen.
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+
+#[derive(Args)]
+pub(crate) struct StatusArguments {
+    /// Show it again every second, until Ctrl-C. With -o json, each answer is one line.
+    #[arg(long)]
+    watch: bool,
+}
+
+pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
+    let client = common.client("operator")?;
+    if arguments.watch {
+        return tokio::select! {
+            biased;
+            () = world::stop_signal() => Ok(0),
+            done = watch(&client, common.output) => done,
+        };
+    }
+    let report = client.status().await?;
     common.print(&report, text)?;
     Ok(match report.state {
         State::Green => EXIT_GREEN,
         State::Unavailable => EXIT_ERROR,
         State::Stopped => EXIT_STOPPED,
     })
+}
+
+/// Shows one answer after the other, until the reader is gone. On a terminal each one replaces the previous one.
+async fn watch(client: &Client, format: Format) -> Done {
+    loop {
+        let report = client.status().await?;
+        if format == Format::Table && stdout().is_terminal() {
+            output::write_text(CLEAR_SCREEN)?;
+        }
+        let dated = |it: &Status| format!("{}\n{}\n", output::time(world::now_unix_ms()), text(it));
+        if output::print(format, &report, dated)? == Reader::Gone {
+            return Ok(0);
+        }
+        world::sleep(WATCH_PAUSE).await;
+    }
 }
 
 fn text(report: &Status) -> String {

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Prometheus accepts the alerting rules and every query of the Grafana board, and a stop that does not end raises its
+# alert. Needs `promtool` in PATH.
+set -euo pipefail
+config="$(cd "$(dirname "${BASH_SOURCE[0]}")/../../deploy/config" && pwd)"
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+
+{
+    printf 'groups:\n- name: board\n  rules:\n'
+    grep -o '"expr": ".*"' "$config/grafana.json" | awk '{ print "  - { record: query_" NR ", " $0 " }" }'
+} >board.yml
+promtool check rules "$config/alerts.yml" board.yml
+
+cat >test.yml <<END
+rule_files: ["$config/alerts.yml"]
+tests:
+  - interval: 1m
+    input_series:
+      - series: redlatch_sentinel_outbox_oldest_age_milliseconds
+        values: 0 20000 80000
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RedlatchRedNotClosed
+      - eval_time: 2m
+        alertname: RedlatchRedNotClosed
+        exp_alerts:
+          - exp_annotations:
+              summary: A RED is not latched, or its stop is not complete, after 30 seconds
+END
+promtool test rules test.yml
