@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help build release test interop macos demo check fix sim explore fuzz bench package
+.PHONY: help build release test interop macos demo chaos check fix sim explore fuzz bench package
 
 ARGS ?=
 SEEDS ?=
@@ -33,6 +33,11 @@ demo: ## shows the product's main job on real processes (ARGS="...": options of 
 	@deploy/prerequisites.sh
 	@deploy/build.sh product
 	@deploy/demo.sh $(ARGS)
+
+chaos: ## races REDs against landings under faults, and writes a report (ARGS="...": options of the run)
+	@deploy/prerequisites.sh --chaos
+	@deploy/build.sh product
+	@. deploy/env.sh; "$$CARGO_TARGET_DIR/debug/redlatch" chaos $(ARGS)
 
 check: ## checks formatting and lints; a warning is an error, and no file changes
 	@deploy/check.sh

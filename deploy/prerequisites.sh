@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks that everything for a build is installed. `make demo`, `make test` and `.ci/run` begin with this script. With
-# --tests it also checks for the programs that tests run: Chromium for the console, `ip` for the hosts of the founding
-# test, git-lfs, curl and OpenSSH.
+# --chaos it also checks for the programs that inject faults. With --tests it checks for these too, and for Chromium,
+# git-lfs, curl and OpenSSH.
 #
 # If nothing is missing, it prints nothing, changes nothing and exits with 0. If packages are missing, root
 # installs them with apt-get; other users get the command to run, and exit code 2. The script never installs Rust:
@@ -10,10 +10,14 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 
 packages="build-essential git libclang-dev"
-needs_tests=false
+needs_tests=false needs_faults=false
 if [ "${1:-}" = --tests ]; then
     needs_tests=true
-    packages="$packages chromium iproute2 git-lfs curl ca-certificates openssh-client openssh-server"
+    packages="$packages chromium git-lfs curl ca-certificates openssh-client openssh-server"
+fi
+if [ "$needs_tests" = true ] || [ "${1:-}" = --chaos ]; then
+    needs_faults=true
+    packages="$packages iproute2 nftables libfaketime strace vde-wirefilter vdeplug"
 fi
 install_line="apt-get install -y $packages"
 
@@ -51,9 +55,15 @@ missing_packages() {
     has_libclang || echo libclang
     if [ "$needs_tests" = true ]; then
         has_chromium || echo chromium
-        for tool in ip git-lfs curl update-ca-certificates ssh sshd; do
+        for tool in git-lfs curl update-ca-certificates ssh sshd; do
             PATH="$PATH:/usr/sbin" command -v "$tool" >/dev/null 2>&1 || echo "$tool"
         done
+    fi
+    if [ "$needs_faults" = true ]; then
+        for tool in ip nft strace wirefilter dpipe vde_plug; do
+            PATH="$PATH:/usr/sbin" command -v "$tool" >/dev/null 2>&1 || echo "$tool"
+        done
+        find /usr/lib* /usr/local/lib -maxdepth 3 -name libfaketimeMT.so.1 2>/dev/null | grep . >/dev/null || echo libfaketime
     fi
 }
 

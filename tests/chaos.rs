@@ -8,9 +8,10 @@
 //!   acknowledged  ⊆  leaves of n1 = n2 = n3 ─▶ replay ─▶ one state = the digest of each node
 //! ```
 //!
-//! The module `outages` takes single processes away instead.
+//! The module `outages` takes single processes away instead, and `tool` tests `redlatch chaos`.
 
 mod outages;
+mod tool;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

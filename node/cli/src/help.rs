@@ -44,7 +44,10 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "manual",
         ],
     ),
-    ("Try", &["demo", "dev", "init", "authenticator", "bench"]),
+    (
+        "Try",
+        &["demo", "chaos", "dev", "init", "authenticator", "bench"],
+    ),
 ];
 
 const EXAMPLE: &str = "Example:

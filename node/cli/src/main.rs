@@ -43,7 +43,7 @@ use redlatch_admin::{node, recover, restore};
 use redlatch_client::Failure;
 use redlatch_client::answer::Failed;
 #[cfg(feature = "host")]
-use redlatch_lab::{bench, demo};
+use redlatch_lab::{bench, chaos, demo};
 use redlatch_link::{exit, private_memory};
 use redlatch_terminal::{CommandLine, Common, Done, output, pasted};
 
@@ -80,7 +80,7 @@ enum Command {
         command: found::renew::CertificateCommand,
     },
     /// Show the nodes, and everything that is stopped (exit code 2 if anything is stopped).
-    Status,
+    Status(status::StatusArguments),
     /// See what waits for a decision, decide and stop, in a browser on this computer.
     Console(redlatch_console::Console),
     /// Save the journal, and check what was saved.
@@ -167,6 +167,10 @@ enum Command {
     /// Show the product at work on a temporary development organism, and check every step.
     #[cfg(feature = "host")]
     Demo(demo::DemoArguments),
+    /// Race stops against landings while hosts and links break, and write a report (exit code 1 unless every promise
+    /// held).
+    #[cfg(feature = "host")]
+    Chaos(chaos::ChaosArguments),
     /// Measure performance.
     #[cfg(feature = "host")]
     Bench(bench::BenchArguments),
@@ -178,7 +182,7 @@ enum Command {
     },
     /// A command that this build does not have.
     #[cfg(not(feature = "host"))]
-    #[command(name = "gate", aliases = ["bench", "demo", "node", "recover", "restore"], hide = true, disable_help_flag = true)]
+    #[command(name = "gate", aliases = ["bench", "chaos", "demo", "node", "recover", "restore"], hide = true, disable_help_flag = true)]
     OfHost {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         _words: Vec<OsString>,
@@ -279,7 +283,7 @@ async fn run(arguments: Arguments) -> Done {
         Command::Dev(arguments) => dev::run(&arguments, &common).await,
         Command::Doctor(arguments) => doctor::run(&arguments, common.output).await,
         Command::Certificate { command } => found::renew::run(&command, common.output),
-        Command::Status => status::run(&common).await,
+        Command::Status(arguments) => status::run(&arguments, &common).await,
         Command::Console(arguments) => redlatch_console::run(arguments, &common).await,
         Command::Snapshot { command } => snapshot::run(&command, &common).await,
         Command::Journal { command } => journal::run(&command, &common).await,
@@ -309,6 +313,8 @@ async fn run(arguments: Arguments) -> Done {
         Command::Red { command } => red::run(command, &common).await,
         #[cfg(feature = "host")]
         Command::Demo(arguments) => demo::run(&arguments, &common).await,
+        #[cfg(feature = "host")]
+        Command::Chaos(arguments) => chaos::run(&arguments, &common).await,
         #[cfg(feature = "host")]
         Command::Bench(arguments) => bench::run(&arguments, &common).await,
         #[cfg(feature = "host")]

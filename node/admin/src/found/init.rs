@@ -20,6 +20,7 @@ pub(crate) mod keys;
 pub(crate) mod stops;
 pub(crate) mod verifiers;
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -70,7 +71,16 @@ pub struct Shape {
     /// Whether agents may land below `refs/bench/` by policy, without a ballot.
     #[arg(skip)]
     for_benchmarks: bool,
+    /// Agents in addition to `agent`.
+    #[arg(skip)]
+    more_agents: &'static [&'static str],
+    /// The address of each process's host, by the name of the process. `None`: all run on the loopback address.
+    #[arg(skip)]
+    host_of: Option<HostOf>,
 }
+
+/// Returns the address of a process's host.
+pub type HostOf = fn(&str) -> IpAddr;
 
 impl Shape {
     /// The organism that a benchmark creates for itself.
@@ -82,12 +92,20 @@ impl Shape {
             Name::new(text).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
         };
         Ok(Shape {
-            nodes: 3,
             name: name("bench")?,
-            repository: name("demo")?,
-            person_keys: Vec::new(),
             for_benchmarks: true,
+            ..Shape::default()
         })
+    }
+
+    /// An organism whose processes run on hosts of their own.
+    pub fn on_hosts(nodes: u8, more_agents: &'static [&'static str], host_of: HostOf) -> Shape {
+        Shape {
+            nodes,
+            more_agents,
+            host_of: Some(host_of),
+            ..Shape::default()
+        }
     }
 }
 
@@ -177,7 +195,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
             format!("cannot find {}: {error}", folder.display()),
         )
     })?;
-    let keys = Keys::create(&folder, shape.nodes, passkeys)?;
+    let keys = Keys::create(&folder, shape.nodes, shape.more_agents, passkeys)?;
     let parties = parties(&keys, shape);
     let made = match shape.for_benchmarks {
         true => genesis_for_benchmarks(parties),
@@ -201,7 +219,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
             pins.push((format!("{role}/{name}"), vec![spki.to_string()]));
         }
     }
-    configs::write(&folder, &made, pins.into_iter().collect())?;
+    configs::write(&folder, &made, pins.into_iter().collect(), shape.host_of)?;
     for name in ["logs", "run"] {
         file::create_private_folder(&folder.join(name))?;
     }
@@ -331,6 +349,8 @@ impl Default for Shape {
             repository: name,
             person_keys: Vec::new(),
             for_benchmarks: false,
+            more_agents: &[],
+            host_of: None,
         }
     }
 }
@@ -353,9 +373,7 @@ mod tests {
         Shape {
             nodes,
             name: Name::new("test").expect("a name"),
-            repository: Name::new("demo").expect("a name"),
-            person_keys: Vec::new(),
-            for_benchmarks: false,
+            ..Shape::default()
         }
     }
 

@@ -15,6 +15,7 @@
 
 mod backup;
 mod bench;
+mod chaos;
 mod cluster;
 mod event;
 mod failure;
@@ -39,6 +40,9 @@ pub use backup::{ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, V
 pub use bench::{
     Bench, ComparedRow, ComparedRun, Comparison, DecisionTimes, GrowthPoint, GrowthReport, Machine,
     RecoveryTimes,
+};
+pub use chaos::{
+    ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport,
 };
 pub use cluster::{
     AskedVerifier, Certificate, CreatedOrganism, FoundingAnswer, NewNode, Node, PendingRollback,
@@ -127,6 +131,7 @@ answers![
     Attested,
     Comparison,
     Bench,
+    ChaosReport,
     Claimed,
     Collected,
     DecisionTimes,

@@ -239,6 +239,18 @@ structures! {
         operation, clients, rate, seconds, warmup_seconds, operations, operations_per_second, appends,
         appends_per_second, p50_ms, p90_ms, p99_ms, p999_ms, max_ms, errors
     }
+    ChaosReport {
+        verdict, promises, organism, date, build, seed, nodes, duration_ms, gaps, faults, not_injected, reds, leaders,
+        landings, approvals, missions, backups
+    }
+    ChaosPromise { name, statement, state, checked, findings }
+    ChaosGap { before, red_won, landing_won, hits }
+    ChaosFault {
+        kind, description, expected, begun_at_ms, ended_at_ms, hold_ms, latch_ms, next_landing_ms, elections
+    }
+    ChaosRed { at_ms, scope, aimed_before, latched_before, hold_ms, latch_ms }
+    ChaosLeader { at_ms, node, term }
+    ChaosLanding { at_ms, took_ms, branch, failure }
     Comparison { date, build, profile, beside, machine, rows, runs }
     ComparedRow { measure, unit, measured, reference, reference_name, ratio, target, met, command }
     ComparedRun {
@@ -494,7 +506,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 62, "{visited:?}");
+    assert_eq!(visited.len(), 63, "{visited:?}");
 }
 
 #[test]

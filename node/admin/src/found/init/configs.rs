@@ -16,9 +16,9 @@ use redlatch_link::file::{self, Access};
 use redlatch_link::transport::Tls;
 use redlatch_link::{Role, config, world};
 use redlatch_model::config::Listen;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::{GenesisV1, RosterV1};
 
-use super::{keys, stops, verifiers};
+use super::{HostOf, keys, stops, verifiers};
 use crate::found::configs as processes;
 use crate::found::configs::{Addresses, Pins, ProcessFiles};
 
@@ -58,9 +58,17 @@ impl ProcessFolder {
 ///
 /// # Errors
 /// [`Failure`] if there are too few free ports, or if a file cannot be written.
-pub(super) fn write(folder: &Path, genesis: &GenesisV1, pins: Pins) -> Result<(), Failure> {
+pub(super) fn write(
+    folder: &Path,
+    genesis: &GenesisV1,
+    pins: Pins,
+    host_of: Option<HostOf>,
+) -> Result<(), Failure> {
     let roster = &genesis.roster;
-    let ports = Ports::free(roster.nodes.len(), roster.verifiers.len())?;
+    let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len())?;
+    if let Some(host_of) = host_of {
+        ports.move_to_hosts(roster, host_of);
+    }
     let writer = Writer {
         addresses: addresses(genesis, &ports),
         folder,
@@ -264,6 +272,21 @@ struct Ports {
 }
 
 impl Ports {
+    /// Gives each listener the address of its host. Diagnostics stay on the loopback address.
+    fn move_to_hosts(&mut self, roster: &RosterV1, host_of: HostOf) {
+        for (node, listen) in roster.nodes.iter().zip(&mut self.nodes) {
+            listen.peers.set_ip(host_of(node.name.as_str()));
+            listen.clients.set_ip(host_of(node.name.as_str()));
+        }
+        for (verifier, [ballots, _]) in roster.verifiers.iter().zip(&mut self.verifiers) {
+            ballots.set_ip(host_of(verifier.verifier_id.as_str()));
+        }
+        self.sentinel[0].set_ip(host_of(roster.sentinel.name.as_str()));
+        for line in &mut self.actuator[..2] {
+            line.set_ip(host_of(roster.actuator.name.as_str()));
+        }
+    }
+
     /// Finds free ports.
     fn free(nodes: usize, verifiers: usize) -> Result<Ports, Failure> {
         let addresses = free_addresses(3 * nodes + 2 * verifiers + 6)?;

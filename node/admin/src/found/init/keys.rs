@@ -160,10 +160,12 @@ impl Maker<'_> {
     /// All subjects, and the keys of the persons among them.
     fn subjects(
         &mut self,
+        more_agents: &[&str],
         passkeys: Vec<HumanKeyV1>,
     ) -> Result<(Vec<Subject>, Vec<HumanKeyV1>), Failure> {
         let mut subjects = Vec::new();
-        for (service, kind) in SERVICES {
+        let more_agents = more_agents.iter().map(|it| (*it, ActorKind::Agent));
+        for (service, kind) in SERVICES.into_iter().chain(more_agents) {
             subjects.push(self.subject(SubjectId(name(service)?), kind)?);
         }
         let persons = passkeys.iter().map(|key| key.subject_id.clone());
@@ -191,11 +193,12 @@ impl Keys {
     pub(super) fn create(
         folder: &Path,
         nodes: u8,
+        more_agents: &[&str],
         passkeys: Vec<HumanKeyV1>,
     ) -> Result<Keys, Failure> {
         let rng = world::rng();
         let mut maker = Maker { folder, rng };
-        let (subjects, human_keys) = maker.subjects(passkeys)?;
+        let (subjects, human_keys) = maker.subjects(more_agents, passkeys)?;
         Ok(Keys {
             root: maker.key(Path::new("authority"), "root.key")?,
             nodes: (1..=nodes)

@@ -1,0 +1,170 @@
+//! `redlatch chaos`: races REDs against landings while hosts and links break, checks the promises, and writes a report.
+//!
+//! ```text
+//!   sandbox ─▶ network, hosts ◀── faults ──┐
+//!                 ▲   ▲   ▲                │
+//!             agents people race ◀────── rounds            --observe: agents and observer alone
+//!                 └───┴───┴── observer ─▶ record ─▶ check ─▶ summary ─▶ page, JSON
+//! ```
+//!
+//! Everything before the record only acts and takes notes. Everything after it is pure.
+
+mod agent;
+mod check;
+mod faults;
+mod hosts;
+mod network;
+mod observe;
+mod observer;
+mod page;
+mod people;
+mod race;
+mod record;
+mod rounds;
+mod sandbox;
+mod schedule;
+mod summary;
+mod system;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::answer::{self, ChaosReport};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::world;
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::time::rfc3339;
+
+use schedule::Kind;
+
+/// A longer run would fill the memory, which holds all disks.
+const MINUTES_MAX: f64 = 240.0;
+
+/// Options of `redlatch chaos`.
+#[derive(Args)]
+pub struct ChaosArguments {
+    /// For how long new faults begin.
+    #[arg(long, default_value = "2", value_name = "NUMBER", value_parser = minutes)]
+    minutes: Duration,
+    /// The same seed gives the same faults in the same order. Default: a random one.
+    #[arg(long, conflicts_with = "observe")]
+    seed: Option<u64>,
+    /// The kinds of faults, separated by commas. Default: all.
+    #[arg(
+        long,
+        value_name = "KINDS",
+        value_delimiter = ',',
+        conflicts_with = "observe"
+    )]
+    faults: Vec<Kind>,
+    /// Number of nodes: 3 or 5.
+    #[arg(long, default_value = "3", value_parser = nodes, conflicts_with = "observe")]
+    nodes: u8,
+    /// A new folder for the report. Default: chaos-report-TIME.
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    observed: observe::Observed,
+    /// The network namespace of the command that has started this one in a sandbox.
+    #[arg(long, hide = true, conflicts_with = "observe")]
+    started_from: Option<PathBuf>,
+}
+
+fn minutes(text: &str) -> Result<Duration, String> {
+    let minutes = text
+        .parse()
+        .ok()
+        .filter(|it| (0.0..=MINUTES_MAX).contains(it));
+    let minutes: f64 = minutes.ok_or(format!("give a number from 0 to {MINUTES_MAX}"))?;
+    Ok(Duration::from_secs_f64(minutes * 60.0))
+}
+
+fn nodes(text: &str) -> Result<u8, &'static str> {
+    let nodes = text.parse().ok().filter(|it| [3, 5].contains(it));
+    nodes.ok_or("an organism has 3 or 5 nodes")
+}
+
+/// Runs `redlatch chaos`.
+pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
+    let out = arguments.out.clone().unwrap_or_else(default_folder);
+    check_new(&out)?;
+    let record = match &arguments.started_from {
+        _ if arguments.observed.observe => {
+            observe::run(&arguments.observed, arguments.minutes, common).await?
+        }
+        None => return sandbox::run_again_inside().await,
+        Some(outside) => {
+            sandbox::check_inside(outside)?;
+            let kinds = &arguments.faults;
+            rounds::run(
+                arguments.nodes,
+                arguments.seed,
+                kinds,
+                arguments.minutes,
+                &out,
+            )
+            .await?
+        }
+    };
+    let report = summary::report(&record);
+    write(&report, &out)?;
+    common.print(&report, |report| text(report, &out))?;
+    Ok(u8::from(report.verdict != summary::HELD))
+}
+
+fn default_folder() -> PathBuf {
+    let now = rfc3339(world::now_unix_ms());
+    let digits: String = now.chars().filter(char::is_ascii_digit).take(14).collect();
+    PathBuf::from(format!("chaos-report-{digits}"))
+}
+
+/// Fails now, and not after the run, if the folder has files or cannot be created. Leaves nothing behind.
+fn check_new(out: &Path) -> Result<(), Failure> {
+    let usable = match std::fs::read_dir(out).map(|mut it| it.next().is_some()) {
+        Ok(true) => Err("it is not empty".to_owned()),
+        Ok(false) => tempfile::tempfile_in(out)
+            .map(drop)
+            .map_err(|it| it.to_string()),
+        Err(_) => std::fs::create_dir(out)
+            .and_then(|()| std::fs::remove_dir(out))
+            .map_err(|it| it.to_string()),
+    };
+    usable.map_err(|why| {
+        let text = format!("cannot write the report to {}: {why}", out.display());
+        Failure::new(ExitCode::Usage, text).hint("name a new folder with --out")
+    })
+}
+
+fn write(report: &ChaosReport, out: &Path) -> Result<(), FileError> {
+    std::fs::create_dir_all(out).map_err(FileError::io("create", out))?;
+    let files = [
+        ("report.json", answer::json(report) + "\n"),
+        ("report.html", page::page(report).into_string()),
+    ];
+    for (name, text) in files {
+        file::replace_file(&out.join(name), text.as_bytes(), Access::Public)?;
+    }
+    Ok(())
+}
+
+fn text(report: &ChaosReport, out: &Path) -> String {
+    let mut text = format!("{}\n{}\n\n", page::verdict(report), page::totals(report));
+    for promise in &report.promises {
+        text += &format!("{:<11} {}\n", promise.state, promise.statement);
+        for finding in &promise.findings {
+            text += &format!("            - {finding}\n");
+        }
+    }
+    let gaps: Vec<Vec<String>> = report.gaps.iter().map(page::gap_cells).collect();
+    let gaps = output::table(
+        &["GAP", "RED WON", "LANDING WON", "LATCHES IN THE GAP"],
+        &gaps,
+    );
+    format!(
+        "{text}\n{gaps}\nreport: {}\n",
+        out.join("report.html").display()
+    )
+}

@@ -1,0 +1,163 @@
+//! An agent that lands commits on one branch, with the commands that a user types. The commits change no file.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_client::answer::{Failed, Landed};
+use redlatch_client::client::random;
+use redlatch_client::git::Git;
+use redlatch_link::{file, world};
+use redlatch_types::IntentDigest;
+use tokio::process::Command;
+use tokio::sync::Notify;
+
+use super::record::{Attempt, Log};
+use super::system::{self, failed};
+
+const AUTHOR: [&str; 4] = [
+    "-c",
+    "user.name=redlatch chaos",
+    "-c",
+    "user.email=chaos@localhost",
+];
+
+/// The words with which a command of this tool begins, up to the options that say who acts.
+pub(super) type Caller = Vec<OsString>;
+
+pub(super) struct Agent {
+    pub(super) caller: Caller,
+    /// Who attests each commit.
+    pub(super) runner: Option<Caller>,
+    /// The full name of the branch.
+    pub(super) branch: String,
+    /// From where the agent reads the branch.
+    pub(super) source: String,
+    /// The options of `land` that name the gated repository.
+    pub(super) destination: Vec<String>,
+    /// An empty folder of the agent's own.
+    pub(super) folder: PathBuf,
+    /// Ends the agent's pause.
+    pub(super) wake: Notify,
+}
+
+impl Agent {
+    /// Creates the agent's repository.
+    pub(super) fn begin(self) -> Result<Agent, Failure> {
+        file::create_private_folder(&self.folder)?;
+        Git::in_folder(&self.folder).run(&["init", "-q", "--bare", "--template=", "."])?;
+        Ok(self)
+    }
+
+    /// Tries to land a new commit with these further options, and notes the answer.
+    pub(super) async fn attempt(&self, log: &Log, options: &[&str]) {
+        let begun = log.now();
+        let told = self.land(options).await.map_err(|it| it.text);
+        let attempt = Attempt {
+            branch: self.branch.clone(),
+            begun,
+            ended: log.now(),
+            told,
+        };
+        log.write(|record| record.attempts.push(attempt));
+    }
+
+    /// Waits for this time, or until the agent is woken.
+    pub(super) async fn pause(&self, pause: Duration) {
+        let _ = world::timeout(pause, self.wake.notified()).await;
+    }
+
+    async fn land(&self, options: &[&str]) -> Result<(IntentDigest, u64), Failure> {
+        let (source, branch) = (self.source.clone(), self.branch.clone());
+        let git = Git::in_folder(&self.folder);
+        let commit = world::blocking(move || new_commit(&git, &source, &branch)).await?;
+        let mut land = command(&self.caller);
+        land.args([
+            "-o",
+            "json",
+            "land",
+            "--ref",
+            &self.branch,
+            "--commit",
+            &commit,
+        ]);
+        land.args(&self.destination).args(options);
+        land.arg("--source").arg(&self.folder);
+        if let Some(runner) = &self.runner {
+            let receipt = self.folder.join("receipt");
+            let mut attest = command(runner);
+            attest.args([
+                "gate",
+                "attest",
+                "--commit",
+                &commit,
+                "--command",
+                "echo chaos",
+            ]);
+            attest
+                .arg("--repo")
+                .arg(&self.folder)
+                .arg("--out")
+                .arg(&receipt);
+            // The runner needs the repository's name, and not its address.
+            attest.args(self.destination.iter().skip(2));
+            system::succeed(&mut attest).await?;
+            land.arg("--evidence").arg(receipt);
+        }
+        let output = system::output(&mut land).await?;
+        if let Ok(Failed { error }) = serde_json::from_slice(&output.stdout) {
+            return Err(failed(error.cause));
+        }
+        let landed: Landed = serde_json::from_slice(&output.stdout).map_err(|_| {
+            failed(format!(
+                "land has ended without an answer ({})",
+                output.status
+            ))
+        })?;
+        Ok((landed.intent, landed.position.0))
+    }
+}
+
+fn command(caller: &Caller) -> Command {
+    let mut command = Command::new(caller.first().cloned().unwrap_or_default());
+    command.args(caller.iter().skip(1));
+    command
+}
+
+/// Makes a commit on the head of the branch.
+fn new_commit(git: &Git, source: &str, branch: &str) -> Result<String, Failure> {
+    let (head, message) = (head(git, source, branch)?, format!("Chaos {}", random()));
+    let mut arguments = [&AUTHOR[..], &["commit-tree", "-m", &message]].concat();
+    let tree = match head.is_empty() {
+        true => git.line(&["mktree"])?,
+        false => format!("{head}^{{tree}}"),
+    };
+    if !head.is_empty() {
+        if git.run(&["cat-file", "-e", &head]).is_err() {
+            let fetch = [
+                "fetch",
+                "-q",
+                "--no-tags",
+                "--end-of-options",
+                source,
+                branch,
+            ];
+            git.for_remote().run(&fetch)?;
+        }
+        arguments.extend(["-p", &head]);
+    }
+    arguments.push(&tree);
+    Ok(git.line(&arguments)?)
+}
+
+/// The commit of a branch. Empty if the branch does not exist.
+pub(super) fn head(git: &Git, source: &str, branch: &str) -> Result<String, Failure> {
+    let listed = git
+        .for_remote()
+        .run(&["ls-remote", "--end-of-options", source, branch])?;
+    let listed = String::from_utf8_lossy(&listed);
+    let mut refs = listed.lines().filter_map(|line| line.split_once('\t'));
+    let found = refs.find(|(_, name)| *name == branch);
+    Ok(found.map_or("", |(id, _)| id).to_owned())
+}

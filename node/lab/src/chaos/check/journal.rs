@@ -1,0 +1,195 @@
+//! What a journal says about landings and latches.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_promises::facts::{Fact, Step, fact_of_event};
+use redlatch_promises::latches::Resets;
+use redlatch_promises::steps::IntentStep;
+use redlatch_types::event::Event;
+use redlatch_types::records::{ActionPayload, RedScope};
+use redlatch_types::{IntentDigest, TransactionId};
+
+use crate::chaos::record::{Gap, Move, Record};
+
+/// The leaves from some position on. Unless that is the first one, steps of earlier intents are left out.
+#[derive(Default)]
+pub(in crate::chaos) struct Journal<'a> {
+    pub(super) events: BTreeMap<u64, &'a Event>,
+    pub(super) facts: BTreeMap<u64, Fact>,
+    pub(super) steps: BTreeMap<u64, IntentStep>,
+    pub(super) resets: Resets,
+    pub(super) landings: BTreeMap<IntentDigest, Landing>,
+    /// By position: the scopes that a latch stops.
+    pub(super) latches: BTreeMap<u64, BTreeSet<RedScope>>,
+    /// By branch and commit: the last COMMIT or rollback order that allows the branch to be there.
+    allowed: BTreeMap<(String, String), u64>,
+    intents: BTreeSet<IntentDigest>,
+    transactions: BTreeMap<TransactionId, IntentDigest>,
+}
+
+/// A landing, with the positions of its steps.
+#[derive(Default)]
+pub(super) struct Landing {
+    branch: String,
+    old: String,
+    new: String,
+    /// The scopes that cover it.
+    pub(super) scopes: BTreeSet<RedScope>,
+    authorized: Option<u64>,
+    prepared: Option<u64>,
+    pub(super) committed: Option<u64>,
+    pub(super) claimed: Option<u64>,
+    withdrawn: Option<u64>,
+}
+
+impl<'a> Journal<'a> {
+    /// The longest journal of any node.
+    pub(in crate::chaos) fn at_the_end(record: &'a Record) -> Journal<'a> {
+        let longest = record.journals.values().max_by_key(|it| it.len());
+        Journal::of(longest.into_iter().flatten())
+    }
+
+    /// The leaves that were shown so far.
+    pub(in crate::chaos) fn so_far(record: &'a Record) -> Journal<'a> {
+        Journal::of(
+            record
+                .leaves
+                .iter()
+                .map(|(position, (_, event))| (position, event)),
+        )
+    }
+
+    fn of(events: impl Iterator<Item = (&'a u64, &'a Event)>) -> Journal<'a> {
+        let mut journal = Journal::default();
+        events.for_each(|(position, event)| journal.add(*position, event));
+        journal
+    }
+
+    fn add(&mut self, position: u64, event: &'a Event) {
+        self.events.insert(position, event);
+        let fact = fact_of_event(event);
+        if let Event::Frozen(intent, ..) = event {
+            self.intents.insert(*intent);
+        }
+        let step = IntentStep::of(event, &self.transactions);
+        let intent = match &fact {
+            Fact::Activated(transaction) => Some(self.transactions.get(transaction).copied()),
+            _ => step.map(|it| it.intent),
+        };
+        let is_earlier = intent.is_some_and(|it| it.is_none_or(|it| !self.intents.contains(&it)));
+        if is_earlier && !self.events.contains_key(&0) {
+            return;
+        }
+        self.follow_landings(position, event, &fact);
+        self.steps.extend(step.map(|it| (position, it)));
+        self.facts.insert(position, fact);
+    }
+
+    fn follow_landings(&mut self, position: u64, event: &Event, fact: &Fact) {
+        match (event, fact) {
+            (Event::Frozen(digest, _, intent, _), Fact::Frozen { scopes, .. }) => {
+                match &intent.payload {
+                    ActionPayload::ResetFrozen(reset) => {
+                        self.resets
+                            .insert(*digest, reset.grounds.iter().copied().collect());
+                    }
+                    ActionPayload::Land(land) => {
+                        let landing = Landing {
+                            branch: land.resource.reference.to_string(),
+                            old: hex::encode(&land.old.0),
+                            new: hex::encode(&land.new.0),
+                            scopes: scopes.clone(),
+                            ..Landing::default()
+                        };
+                        self.landings.insert(*digest, landing);
+                    }
+                    _ => {}
+                }
+            }
+            (Event::RollbackOrdered(order), _) => {
+                self.transactions
+                    .insert(order.transaction_id, order.intent_digest);
+                let undone = self.landings.get(&order.intent_digest);
+                self.allowed
+                    .extend(undone.map(|it| ((it.branch.clone(), it.old.clone()), position)));
+            }
+            (
+                _,
+                Fact::Positive {
+                    step,
+                    intent,
+                    transaction,
+                },
+            ) => {
+                self.transactions
+                    .extend(transaction.map(|it| (it, *intent)));
+                if let Some(landing) = self.landings.get_mut(intent) {
+                    match step {
+                        Step::Authorized => landing.authorized = Some(position),
+                        Step::Prepared => landing.prepared = Some(position),
+                        Step::Committed => landing.committed = Some(position),
+                    }
+                }
+            }
+            (_, Fact::Claimed(transaction)) => {
+                let intent = self.transactions.get(transaction);
+                if let Some(landing) = intent.and_then(|it| self.landings.get_mut(it)) {
+                    landing.claimed = Some(position);
+                    let head = (landing.branch.clone(), landing.new.clone());
+                    self.allowed.extend(landing.committed.map(|it| (head, it)));
+                }
+            }
+            (_, Fact::Withdrawn { intent, .. }) => {
+                self.landings
+                    .entry(*intent)
+                    .and_modify(|it| it.withdrawn = Some(position));
+            }
+            (_, Fact::Latched { scopes, .. }) => {
+                drop(self.latches.insert(position, scopes.clone()))
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether a claimed COMMIT or a rollback, at this position or later, has put the branch at this commit.
+    pub(super) fn follows(&self, branch: &str, commit: &str, position: u64) -> bool {
+        let allowed = self.allowed.get(&(branch.to_owned(), commit.to_owned()));
+        allowed.is_some_and(|at| *at >= position)
+    }
+
+    /// The move that a claimed landing has made. If it was proposed twice, the move belongs to the later claim.
+    pub(super) fn move_of<'r>(&self, record: &'r Record, landing: &Landing) -> Option<&'r Move> {
+        let committed = landing.committed?;
+        let is_of_later_claim = |it: &Landing| {
+            it.new == landing.new && it.claimed.is_some() && it.committed > Some(committed)
+        };
+        let mut moves = record.moves.iter();
+        let moved = moves.find(|it| it.branch == landing.branch && it.to == landing.new)?;
+        (!self.landings.values().any(is_of_later_claim)).then_some(moved)
+    }
+
+    /// Where the latch at this position has met a landing, and whether its ref has moved. No gap if the landing had ended.
+    pub(in crate::chaos) fn race(
+        &self,
+        record: &Record,
+        intent: IntentDigest,
+        latch: u64,
+    ) -> Option<(Option<Gap>, bool)> {
+        let landing = self.landings.get(&intent)?;
+        let is_before = |step: Option<u64>| step.is_some_and(|at| at < latch);
+        if is_before(landing.withdrawn) {
+            return None;
+        }
+        let steps = [
+            landing.authorized,
+            landing.prepared,
+            landing.committed,
+            landing.claimed,
+        ];
+        let gap = Gap::ALL[steps.into_iter().take_while(|it| is_before(*it)).count()];
+        let moved = landing.claimed.and_then(|_| self.move_of(record, landing));
+        let (latched, _) = record.leaves.get(&latch)?;
+        let was_over = moved.is_some_and(|it| it.after < *latched);
+        Some(((!was_over).then_some(gap), moved.is_some()))
+    }
+}

@@ -1,0 +1,272 @@
+//! Each test doctors the record of an honest run, and names the promises that the checker must then find broken.
+
+use redlatch_kit::journal::{MAIN, NO_COMMIT, Outbox, World};
+use redlatch_types::OutboxEpoch;
+use redlatch_types::event::Event;
+use redlatch_types::records::RedScope;
+
+use crate::chaos::record::{Acknowledged, Attempt, Gap, Injected, Move, Record, Red, Status};
+use crate::chaos::schedule::{Fault, Kind, Target};
+use crate::chaos::{page, summary};
+
+/// The time from one leaf to the next.
+const STEP_MS: u64 = 100;
+
+fn commit(number: u8) -> String {
+    hex::encode([number; 20])
+}
+
+fn position(events: &[Event], is_wanted: impl Fn(&Event) -> bool) -> usize {
+    events
+        .iter()
+        .position(is_wanted)
+        .expect("the history has it")
+}
+
+fn is_commit(event: &Event) -> bool {
+    matches!(event, Event::Committed(_))
+}
+
+fn is_claim(event: &Event) -> bool {
+    matches!(event, Event::EffectClaimed(..))
+}
+
+fn is_latch(event: &Event) -> bool {
+    matches!(event, Event::RedLatched(..))
+}
+
+/// One landing, and then a RED on everything.
+fn history() -> Vec<Event> {
+    let mut world = World::new();
+    world.land(MAIN, NO_COMMIT, 7);
+    let red = Outbox::new().red(&world, &RedScope::Everything);
+    world.latch(red);
+    world.events
+}
+
+/// What an observer notes if all nodes have these leaves.
+fn record_of(events: &[Event]) -> Record {
+    let numbered = || (0..).zip(events.iter().cloned());
+    let intent = events.iter().find_map(|it| match it {
+        Event::Frozen(intent, ..) => Some(*intent),
+        _ => None,
+    });
+    let intent = intent.expect("the history has a landing");
+    let claimed = STEP_MS * position(events, is_claim) as u64;
+    let size = events.len() as u64;
+    let end = STEP_MS * size;
+    let attempt = Attempt {
+        branch: MAIN.to_owned(),
+        begun: 10,
+        ended: claimed + 3,
+        told: Ok((intent, position(events, is_commit) as u64)),
+    };
+    let red = Red {
+        ordered: 20,
+        number: OutboxEpoch(1),
+        scope: RedScope::Everything,
+        aim: Some((intent, Gap::Move)),
+        held: Some(30),
+    };
+    let mut record = Record {
+        duration: end,
+        freshness: 2_000,
+        leaves: numbered()
+            .map(|(at, it)| (at, (STEP_MS * at, it)))
+            .collect(),
+        journals: ["n1", "n2"]
+            .map(|it| (it.to_owned(), numbered().collect()))
+            .into(),
+        awaited: size,
+        attempts: vec![attempt],
+        statuses: vec![Status {
+            node: "n1".to_owned(),
+            asked: end,
+            leaves: size,
+        }],
+        reds: vec![red],
+        ..Record::default()
+    };
+    record.read_head(MAIN, String::new(), (claimed, claimed));
+    record.read_head(MAIN, commit(7), (claimed + 1, claimed + 2));
+    record
+}
+
+fn broken(record: &Record) -> Vec<String> {
+    let promises = summary::report(record).promises.into_iter();
+    promises
+        .filter(|it| it.state == "broken")
+        .map(|it| it.name)
+        .collect()
+}
+
+fn broken_by(doctor: impl FnOnce(&mut Record)) -> Vec<String> {
+    let mut record = record_of(&history());
+    doctor(&mut record);
+    broken(&record)
+}
+
+/// The history with its latch directly before another leaf.
+fn latched_before(is_next: fn(&Event) -> bool) -> Vec<Event> {
+    let mut events = history();
+    let latch = events.remove(position(&events, is_latch));
+    events.insert(position(&events, is_next), latch);
+    events
+}
+
+fn fault(fault: Fault, ended: u64) -> Injected {
+    Injected {
+        fault,
+        description: String::new(),
+        begun: 0,
+        effective: 0,
+        ended,
+        left: ended + 60_000,
+    }
+}
+
+#[test]
+fn an_honest_run_holds_and_says_what_it_has_not_tested() {
+    let report = summary::report(&record_of(&history()));
+    let states: Vec<&str> = report.promises.iter().map(|it| it.state.as_str()).collect();
+    let (held, open) = ("held", "not_tested");
+    assert_eq!(states, [held, held, open, held, held, held, open, open]);
+    assert_eq!(report.verdict, held);
+    let gap = page::gap_cells(&report.gaps[4]);
+    assert_eq!(gap[1..], ["0", "1", "not tested"]);
+}
+
+#[test]
+fn a_run_without_a_landing_or_a_journal_is_incomplete() {
+    let doctors: [fn(&mut Record); 3] = [
+        |it| it.attempts.clear(),
+        |it| it.journals.clear(),
+        |it| it.is_interrupted = true,
+    ];
+    for doctor in doctors {
+        let mut record = record_of(&history());
+        doctor(&mut record);
+        assert_eq!(summary::report(&record).verdict, "incomplete");
+    }
+}
+
+#[test]
+fn finds_every_kind_of_loss() {
+    let doctors: [fn(&mut Record); 6] = [
+        |it| it.journals.values_mut().for_each(|it| drop(it.pop_last())),
+        |it| {
+            let other = it.journals["n1"][&1].clone();
+            it.journals
+                .entry("n1".to_owned())
+                .or_default()
+                .insert(2, other);
+        },
+        |it| {
+            it.attempts[0].told = it.attempts[0]
+                .told
+                .clone()
+                .map(|(intent, at)| (intent, at - 1))
+        },
+        |it| drop(it.heads.insert(MAIN.to_owned(), (0, String::new()))),
+        |it| {
+            it.approvals.push(Acknowledged {
+                at: u64::MAX,
+                position: it.awaited,
+            })
+        },
+        |it| it.reds[0].number = OutboxEpoch(2),
+    ];
+    for (number, doctor) in doctors.into_iter().enumerate() {
+        assert_eq!(broken_by(doctor), ["nothing_lost"], "doctor {number}");
+    }
+}
+
+#[test]
+fn finds_each_step_after_a_latch() {
+    let steps: [fn(&Event) -> bool; 4] = [
+        |it| matches!(it, Event::Authorized(_)),
+        |it| matches!(it, Event::Prepared(..)),
+        is_commit,
+        is_claim,
+    ];
+    for step in steps {
+        assert_eq!(
+            broken(&record_of(&latched_before(step))),
+            ["nothing_after_latch"]
+        );
+    }
+}
+
+#[test]
+fn allows_a_move_after_a_latch_only_within_the_freshness_limit() {
+    let events = history();
+    let latched = STEP_MS * position(&events, is_latch) as u64;
+    let moved_after = |ms| {
+        let mut record = record_of(&events);
+        (record.moves[0].after, record.moves[0].before) = (latched + ms, latched + ms + 1);
+        record
+    };
+    let report = summary::report(&moved_after(2_000));
+    assert_eq!(
+        (report.verdict.as_str(), report.gaps[4].hits.0),
+        ("held", 1)
+    );
+    assert_eq!(broken(&moved_after(2_001)), ["late_moves"]);
+}
+
+#[test]
+fn finds_a_permission_that_is_used_twice() {
+    let mut events = history();
+    let at = position(&events, is_commit);
+    let prepared = position(&events, |it| matches!(it, Event::Prepared(..)));
+    events.insert(at, events[prepared].clone());
+    assert_eq!(broken(&record_of(&events)), ["used_once"]);
+}
+
+#[test]
+fn finds_a_move_without_a_marker() {
+    let stray = Move {
+        branch: MAIN.to_owned(),
+        to: commit(9),
+        after: 0,
+        before: 1,
+    };
+    assert_eq!(broken_by(|it| it.moves.push(stray)), ["moves_have_markers"]);
+}
+
+#[test]
+fn finds_a_stale_status_only_if_it_was_asked_for_later() {
+    assert_eq!(
+        broken_by(|it| it.statuses[0].leaves -= 1),
+        ["statuses_fresh"]
+    );
+    let asked_early =
+        |it: &mut Record| (it.statuses[0].asked, it.statuses[0].leaves) = (STEP_MS, 1);
+    assert!(broken_by(asked_early).is_empty());
+}
+
+#[test]
+fn finds_service_that_stops_or_stays_away_or_must_not_return() {
+    let kill = |target| Fault {
+        kind: Kind::Kill,
+        target,
+    };
+    let with = |kind, ended| broken_by(|it| it.faults.push(fault(kind, ended)));
+    assert!(with(kill(Target::Sentinel), 5).is_empty());
+    assert_eq!(with(kill(Target::Follower), 5), ["service_goes_on"]);
+    assert_eq!(with(kill(Target::Sentinel), 9_000), ["service_returns"]);
+    assert_eq!(with(Fault::LAST, 5), ["service_returns"]);
+    assert!(with(Fault::LAST, 9_000).is_empty());
+}
+
+#[test]
+fn the_page_begins_with_the_verdict_and_keeps_text_as_text() {
+    let mut record = record_of(&history());
+    record.organism = "<script>".to_owned();
+    record.stall = Some("<script>".to_owned());
+    record.attempts[0].told = Err("<script>".to_owned());
+    let page = page::page(&summary::report(&record)).into_string();
+    assert!(page.contains("<body><header class=\"broken\"><h1>A promise was broken."));
+    assert_eq!(page.matches("&lt;script&gt;").count(), 3);
+    assert!(!page.contains("<script"));
+}

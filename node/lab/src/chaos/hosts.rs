@@ -1,0 +1,265 @@
+//! The hosts of a run, each with one service and one disk. A service that ends is started again, as its unit would do.
+//!
+//! Disks are in memory. Git does not cross the network: a script stands in for ssh, and runs each push on the gate's
+//! host.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_admin::dev::Child;
+use redlatch_admin::found::init::{self, Shape};
+use redlatch_client::Failure;
+use redlatch_client::git::Git;
+use redlatch_link::file::{self, Access};
+use redlatch_link::world::{self, Monotonic};
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::sync::Mutex;
+
+use super::network::{self, ACTUATOR, GATE, SENTINEL};
+use super::system::{self, failed, run};
+
+/// The organism's folder. It is in the memory of the sandbox.
+pub(super) const FOLDER: &str = "/run/organism";
+pub(super) const REPOSITORY: &str = "/run/organism/repositories/demo.git";
+/// The script that stands in for ssh.
+pub(super) const LOGIN: &str = "/run/organism/login";
+
+/// As `RestartSec` in the units.
+const RESTART_PAUSE: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a service may take to stop when it is asked to.
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
+const DISK_SIZE: &str = "4g";
+
+/// All hosts with a service.
+pub(super) struct Hosts(Mutex<BTreeMap<String, Host>>);
+
+struct Host {
+    program: PathBuf,
+    /// Words without spaces.
+    arguments: String,
+    disk: PathBuf,
+    /// `None` while a fault keeps the service down.
+    service: Option<Child>,
+    /// Since when the service is not running.
+    ended: Option<Monotonic>,
+    /// The words before the service's command.
+    wrapper: String,
+}
+
+/// The names of all hosts with a service.
+pub(super) fn names(nodes: u8) -> Vec<String> {
+    let nodes = (1..=nodes).map(|it| format!("n{it}"));
+    let verifiers = (1..=4).map(|it| format!("v{it}"));
+    let others = [ACTUATOR, SENTINEL, GATE].map(str::to_owned);
+    nodes.chain(verifiers).chain(others).collect()
+}
+
+impl Hosts {
+    /// Creates an organism with these further agents, and a gated repository. Starts nothing.
+    pub(super) async fn create(nodes: u8, agents: &'static [&str]) -> Result<Hosts, Failure> {
+        init::make(
+            Path::new(FOLDER),
+            &Shape::on_hosts(nodes, agents, network::address),
+        )?;
+        let mut hosts = BTreeMap::new();
+        for name in names(nodes) {
+            let host = Host::of(&name)?;
+            file::create_private_folder(&host.disk)?;
+            let disk = host.disk.display();
+            run(&format!(
+                "mount -t tmpfs -o size={DISK_SIZE},mode=700 disk {disk}"
+            ))
+            .await?;
+            hosts.insert(name, host);
+        }
+        file::create_private_folder(Path::new(REPOSITORY))?;
+        let git = Git::in_folder(Path::new(REPOSITORY));
+        git.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."])?;
+        // The observer reads the branches from their files.
+        git.run(&["config", "receive.autoGc", "false"])?;
+        let mut install = tokio::process::Command::new(system::sibling("redlatch")?);
+        install.args(["--dir", FOLDER, "gate", "install", "--repo", REPOSITORY]);
+        system::succeed(&mut install).await?;
+        Ok(Hosts(Mutex::new(hosts)))
+    }
+
+    /// Starts services again that have ended. Runs until it is dropped, or until a start fails.
+    pub(super) async fn supervise(&self) -> Failure {
+        loop {
+            world::sleep(POLL_INTERVAL).await;
+            for (name, host) in self.0.lock().await.iter_mut() {
+                if host.has_ended(name)
+                    && host.ended.get_or_insert_with(Monotonic::now).elapsed() >= RESTART_PAUSE
+                    && let Err(failure) = host.start(name, "")
+                {
+                    return failure;
+                }
+            }
+        }
+    }
+
+    /// Starts a service that is down, with these words before and after its command.
+    pub(super) async fn start(&self, name: &str, wrapper: &str, more: &str) -> Result<(), Failure> {
+        self.with(name, |host| {
+            wrapper.clone_into(&mut host.wrapper);
+            host.start(name, more)
+        })
+        .await??;
+        set_login(name, Some(wrapper))
+    }
+
+    /// Kills every process of a host. The service stays down.
+    pub(super) async fn kill(&self, name: &str) -> Result<(), Failure> {
+        set_login(name, None)?;
+        let service = self.with(name, |host| host.service.take()).await?;
+        signal(name, Signal::KILL).await?;
+        if let Some(mut service) = service {
+            service.kill().await;
+        }
+        Ok(())
+    }
+
+    /// Asks a service to stop, and waits until it has. The service stays down.
+    pub(super) async fn stop(&self, name: &str) -> Result<(), Failure> {
+        let Some(mut service) = self.with(name, |host| host.service.take()).await? else {
+            return Ok(());
+        };
+        service.signal(Signal::TERM);
+        let asked = Monotonic::now();
+        while service.failure(name).is_none() && asked.elapsed() < STOP_TIMEOUT {
+            world::sleep(POLL_INTERVAL).await;
+        }
+        service.kill().await;
+        Ok(())
+    }
+
+    /// The process of a service, if it was started.
+    pub(super) async fn pid(&self, name: &str) -> Result<Option<u32>, Failure> {
+        self.with(name, |host| host.service.as_ref().map(Child::pid))
+            .await
+    }
+
+    /// Leaves no free space on a disk, or frees it again.
+    pub(super) async fn set_full(&self, name: &str, is_full: bool) -> Result<(), Failure> {
+        let disk = self.disk(name).await?;
+        let resize =
+            async |size: &str| run(&format!("mount -o remount,size={size} disk {disk}")).await;
+        if !is_full {
+            return resize(DISK_SIZE).await.map(drop);
+        }
+        // A disk cannot become smaller than its content, so the content must not grow meanwhile.
+        signal(name, Signal::STOP).await?;
+        let space = rustix::fs::statvfs(disk.as_str());
+        let space = space.map_err(|error| failed(format!("cannot measure {disk}: {error}")))?;
+        let used = (space.f_blocks - space.f_bfree).max(1) * space.f_frsize;
+        resize(&used.to_string()).await?;
+        signal(name, Signal::CONT).await
+    }
+
+    /// Copies a disk, as a snapshot of a virtual machine would.
+    pub(super) async fn save_image(&self, name: &str) -> Result<(), Failure> {
+        let disk = self.disk(name).await?;
+        signal(name, Signal::STOP).await?;
+        run(&format!("cp -a {disk} {FOLDER}/image")).await?;
+        signal(name, Signal::CONT).await
+    }
+
+    /// Puts the saved image on the disk of a host that is down.
+    pub(super) async fn restore_image(&self, name: &str) -> Result<(), Failure> {
+        let disk = self.disk(name).await?;
+        run(&format!("find {disk} -mindepth 1 -delete")).await?;
+        run(&format!("cp -a {FOLDER}/image/. {disk}")).await?;
+        run(&format!("rm -r {FOLDER}/image")).await.map(drop)
+    }
+
+    async fn disk(&self, name: &str) -> Result<String, Failure> {
+        self.with(name, |host| host.disk.display().to_string())
+            .await
+    }
+
+    async fn with<T>(&self, name: &str, work: impl FnOnce(&mut Host) -> T) -> Result<T, Failure> {
+        let mut hosts = self.0.lock().await;
+        let host = hosts.get_mut(name).map(work);
+        host.ok_or_else(|| failed(format!("no host is named {name}")))
+    }
+}
+
+impl Host {
+    fn of(name: &str) -> Result<Host, Failure> {
+        let (role, place) = match name {
+            GATE => ("gate", "clients/gate".to_owned()),
+            SENTINEL | ACTUATOR => (name, name.to_owned()),
+            _ if name.starts_with('n') => ("node", format!("nodes/{name}")),
+            _ => ("verifier", format!("verifiers/{name}")),
+        };
+        let config = format!("--config {FOLDER}/{place}/{role}.toml");
+        let (program, arguments, disk) = match name {
+            GATE => (
+                "redlatch".to_owned(),
+                format!("{config} gate watch --repo {REPOSITORY}"),
+                "state",
+            ),
+            _ => (format!("redlatch-{role}"), config, "data"),
+        };
+        let program = system::sibling(&program)?;
+        if !program.is_file() {
+            let failure = failed(format!("no executable {}", program.display()));
+            return Err(failure.hint("install all five programs into one folder"));
+        }
+        Ok(Host {
+            program,
+            arguments,
+            disk: Path::new(FOLDER).join(place).join(disk),
+            service: None,
+            ended: None,
+            wrapper: String::new(),
+        })
+    }
+
+    fn has_ended(&mut self, name: &str) -> bool {
+        let service = self.service.as_mut();
+        service.is_some_and(|it| it.failure(name).is_some())
+    }
+
+    fn start(&mut self, name: &str, more: &str) -> Result<(), Failure> {
+        let mut command = system::command(&format!("{} {}", network::on(name), self.wrapper));
+        command
+            .arg(&self.program)
+            .args(self.arguments.split_whitespace());
+        command.args(more.split_whitespace());
+        command.current_dir(self.disk.parent().unwrap_or(&self.disk));
+        self.service = Some(Child::start(name, command, Path::new(FOLDER))?);
+        self.ended = None;
+        Ok(())
+    }
+}
+
+/// Sets the words before each push on the gate's host. With `None` that host refuses pushes. Other hosts take none.
+pub(super) fn set_login(name: &str, wrapper: Option<&str>) -> Result<(), Failure> {
+    let script = match wrapper {
+        _ if name != GATE => return Ok(()),
+        Some(wrapper) => format!("exec {} {wrapper} sh -c \"$2\"\n", network::on(GATE)),
+        None => "echo 'ssh: connect to host gate port 22: Connection refused' >&2; exit 255\n"
+            .to_owned(),
+    };
+    Ok(file::replace_file(
+        Path::new(LOGIN),
+        script.as_bytes(),
+        Access::Public,
+    )?)
+}
+
+/// Sends a signal to every process of a host.
+pub(super) async fn signal(name: &str, signal: Signal) -> Result<(), Failure> {
+    let pids = run(&format!("ip netns pids {name}")).await?;
+    for pid in pids
+        .lines()
+        .filter_map(|it| Pid::from_raw(it.parse().ok()?))
+    {
+        // Fails only if the process has just ended.
+        let _ = kill_process(pid, signal);
+    }
+    Ok(())
+}

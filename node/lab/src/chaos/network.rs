@@ -1,0 +1,183 @@
+//! The network of a run: one namespace for each host, and two switches with a slow line between them.
+//!
+//! ```text
+//!   hosts ── near ══ 75 ms each way ══ far ── delayed hosts
+//!             └── observer, officer and persons
+//! ```
+//!
+//! Cuts and losses are rules of the switches. They do not hit the observer, which sits on the switch itself.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
+
+use redlatch_admin::dev::Child;
+use redlatch_client::Failure;
+use tokio::process::Command;
+
+use super::system::{self, run};
+
+pub(super) const SENTINEL: &str = "sentinel";
+pub(super) const ACTUATOR: &str = "actuator";
+pub(super) const GATE: &str = "gate";
+/// The host of all agents and the runner.
+pub(super) const AGENTS: &str = "agents";
+
+const ONE_WAY_MS: u32 = 75;
+const LOSS_PERCENT: u32 = 5;
+const NARROW: &str = "root tbf rate 5mbit burst 16kb latency 100ms";
+const RULES: &str = "bridge chaos links";
+
+/// The address of a host.
+pub(super) fn address(host: &str) -> IpAddr {
+    let number = |prefix| host.strip_prefix(prefix)?.parse::<u8>().ok();
+    let last = match (host, number('n'), number('v')) {
+        (_, Some(node), _) => 10 + node,
+        (_, _, Some(verifier)) => 20 + verifier,
+        (SENTINEL, ..) => 31,
+        (ACTUATOR, ..) => 32,
+        (GATE, ..) => 40,
+        _ => 50,
+    };
+    Ipv4Addr::new(10, 77, 0, last).into()
+}
+
+/// The words before a command that runs on a host.
+pub(super) fn on(host: &str) -> String {
+    format!("nsenter --net=/run/netns/{host}")
+}
+
+/// The switches, and what this machine can do with them. Each error says why it cannot.
+pub(super) struct Network {
+    pub(super) filters: Result<(), Failure>,
+    pub(super) narrows: Result<(), Failure>,
+    /// The process that carries the slow line, if the kernel does not.
+    pub(super) slow_line: Result<Option<Child>, Failure>,
+}
+
+impl Network {
+    /// Connects the hosts. Logs go below `folder`.
+    pub(super) async fn create(hosts: &[&str], folder: &Path) -> Result<Network, Failure> {
+        let first = run("ip link set lo up").await;
+        first.map_err(|it| it.hint("install iproute2"))?;
+        run("ip link add name near up type bridge").await?;
+        run("ip link add name far up type bridge").await?;
+        run("ip address add 10.77.0.1/24 dev near").await?;
+        for host in hosts {
+            let (on, address) = (on(host), address(host));
+            let lines = [
+                format!("ip netns add {host}"),
+                format!(
+                    "ip link add name to-{host} up master near type veth peer name eth0 netns {host}"
+                ),
+                format!("{on} ip address add {address}/24 dev eth0"),
+                format!("{on} ip link set eth0 up"),
+                format!("{on} ip link set lo up"),
+            ];
+            for line in lines {
+                run(&line).await?;
+            }
+        }
+        let chain = "{ type filter hook forward priority 0 ; }";
+        let rules = format!("nft add table bridge chaos ; add chain {RULES} {chain}");
+        let network = Network {
+            filters: run(&rules).await.map(drop),
+            narrows: narrow(AGENTS).await,
+            slow_line: slow_line(folder).await,
+        };
+        if network.narrows.is_ok() {
+            widen(AGENTS).await?;
+        }
+        Ok(network)
+    }
+
+    /// Puts a host behind the slow line, or brings it back. Does nothing without that line.
+    pub(super) async fn set_far(&self, host: &str, is_far: bool) -> Result<(), Failure> {
+        if self.slow_line.is_ok() {
+            let switch = if is_far { "far" } else { "near" };
+            run(&format!("ip link set to-{host} master {switch}")).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Joins the switches with netem, or else with wirefilter.
+async fn slow_line(folder: &Path) -> Result<Option<Child>, Failure> {
+    run("ip link add name near-end type veth peer name far-end").await?;
+    let netem = |end| format!("tc qdisc add dev {end} root netem delay {ONE_WAY_MS}ms");
+    let mut carrier = None;
+    if run(&netem("near-end")).await.is_ok() {
+        run(&netem("far-end")).await?;
+    } else {
+        run("ip link delete near-end").await?;
+        carrier = Some(wirefilter(folder).await?);
+    }
+    run("ip link set near-end up master near").await?;
+    run("ip link set far-end up master far").await?;
+    Ok(carrier)
+}
+
+async fn wirefilter(folder: &Path) -> Result<Child, Failure> {
+    for program in ["dpipe", "vde_plug", "wirefilter"] {
+        let found =
+            system::succeed(Command::new("sh").args(["-c", "command -v $0", program])).await;
+        found.map_err(|_| {
+            system::failed(format!(
+                "the kernel has no netem, and {program} is not installed"
+            ))
+        })?;
+    }
+    run("ip tuntap add near-end mode tap").await?;
+    run("ip tuntap add far-end mode tap").await?;
+    let line = format!(
+        "dpipe vde_plug tap://near-end = wirefilter -d {ONE_WAY_MS} = vde_plug tap://far-end"
+    );
+    Child::start("wirefilter", system::command(&line), folder)
+}
+
+/// Drops the packets from one host to another. `None` means every host.
+pub(super) async fn drop_packets(from: Option<&str>, to: Option<&str>) -> Result<(), Failure> {
+    let end = |word, host: Option<&str>| host.map(|it| format!("ip {word} {}", address(it)));
+    let ends: Vec<String> = [end("saddr", from), end("daddr", to)]
+        .into_iter()
+        .flatten()
+        .collect();
+    add_rule(&ends.join(" ")).await
+}
+
+/// Drops some of a host's packets in both directions.
+pub(super) async fn lose_packets(host: &str) -> Result<(), Failure> {
+    for word in ["saddr", "daddr"] {
+        let address = address(host);
+        add_rule(&format!(
+            "ip {word} {address} numgen random mod 100 < {LOSS_PERCENT}"
+        ))
+        .await?;
+    }
+    Ok(())
+}
+
+async fn add_rule(packets: &str) -> Result<(), Failure> {
+    run(&format!("nft add rule {RULES} {packets} drop"))
+        .await
+        .map(drop)
+}
+
+/// Ends all cuts and losses.
+pub(super) async fn pass_packets() -> Result<(), Failure> {
+    run(&format!("nft flush chain {RULES}")).await.map(drop)
+}
+
+/// Limits a host to 5 Mbit/s in each direction.
+pub(super) async fn narrow(host: &str) -> Result<(), Failure> {
+    run(&format!("tc qdisc add dev to-{host} {NARROW}")).await?;
+    run(&format!("{} tc qdisc add dev eth0 {NARROW}", on(host)))
+        .await
+        .map(drop)
+}
+
+pub(super) async fn widen(host: &str) -> Result<(), Failure> {
+    run(&format!("tc qdisc delete dev to-{host} root")).await?;
+    run(&format!("{} tc qdisc delete dev eth0 root", on(host)))
+        .await
+        .map(drop)
+}

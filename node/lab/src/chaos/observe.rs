@@ -1,0 +1,222 @@
+//! `redlatch chaos --observe`: the agents and the checker alone, on an organism of the user's.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use futures::future::join_all;
+use redlatch_admin::dev;
+use redlatch_client::git::Git;
+use redlatch_client::{Client, Failure};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world;
+use redlatch_terminal::Common;
+use redlatch_terminal::output::note;
+use redlatch_types::Name;
+use tokio::sync::Notify;
+
+use super::agent::{self, Agent, Caller};
+use super::observer::{Observer, read_heads};
+use super::page;
+use super::race::{Race, Scope};
+use super::record::{Gap, Log, Record};
+use super::system::{self, failed};
+
+/// The default of a gate's `freshness_ms`.
+pub(super) const FRESHNESS_MS: u64 = 2_000;
+const AGENT_PAUSE: Duration = Duration::from_secs(1);
+const HEADS_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the officer waits for a landing to aim at.
+const PATIENCE: Duration = Duration::from_secs(30);
+const HEADING: &str = "On your own organism";
+
+#[derive(Args)]
+#[command(next_help_heading = HEADING)]
+pub(super) struct Observed {
+    /// Inject no fault. Land empty commits as the agent of your configuration, and check the promises.
+    #[arg(long, requires_all = ["repo", "branches"])]
+    pub(super) observe: bool,
+    /// Path or URL of the gated repository.
+    #[arg(long, value_name = "URL_OR_PATH", requires = "observe")]
+    repo: Option<String>,
+    /// The repository's name in grants. Not needed if the agent may use only one repository.
+    #[arg(long, value_name = "NAME", requires = "observe")]
+    repository: Option<Name>,
+    /// A branch on which nothing else lands during the run; may be repeated.
+    #[arg(long = "branch", value_name = "NAME", requires = "observe")]
+    branches: Vec<String>,
+    /// Configuration of a runner that attests each commit. With --dir, the organism's runner does.
+    #[arg(long, value_name = "PATH", requires = "observe")]
+    runner: Option<PathBuf>,
+    /// At the end, raise one RED on the agent, as the operator with this configuration. Persons must reset it.
+    #[arg(long, value_name = "PATH", requires = "observe")]
+    red_by: Option<PathBuf>,
+    /// The gate's freshness_ms.
+    #[arg(long, value_name = "MS", default_value_t = FRESHNESS_MS, requires = "observe")]
+    freshness_ms: u64,
+}
+
+/// Lands for this long, and returns what it has seen.
+pub(super) async fn run(
+    observed: &Observed,
+    time: Duration,
+    common: &Common,
+) -> Result<Record, Failure> {
+    let client = common.current_client("agent").await?;
+    let officer = observed
+        .red_by
+        .as_ref()
+        .map(|it| officer(it, common))
+        .transpose()?;
+    let (signer, in_force) = client.signer().await?;
+    if !in_force.grounds.is_empty() {
+        let failure = Failure::new(
+            ExitCode::Refused,
+            "refused: frozen: something is stopped already",
+        );
+        return Err(failure.hint("see redlatch status, and reset the stop first"));
+    }
+    let first = client.signed_status().await?.record().tree_size;
+    let record = Record {
+        freshness: observed.freshness_ms,
+        ..Record::default()
+    };
+    let observer = Observer::start(&client, first, record)?;
+    let log = &observer.log;
+    let folder = tempfile::tempdir()
+        .map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
+    let agents = agents(observed, common, folder.path())?;
+    // This also shows at once whether the repository can be read.
+    heads(&agents).await?;
+    read_heads(log, async || heads(&agents).await.ok()).await;
+    note("landing; inject your faults now");
+    let race = officer.as_ref().map(|officer| Race {
+        officer,
+        agent: &agents[0],
+        subject: signer.subject.subject_id.clone(),
+        scope: Scope::Subject,
+        gap: Gap::Claim,
+        patience: PATIENCE,
+    });
+    let is_interrupted = tokio::select! {
+        biased;
+        () = dev::stopped() => true,
+        () = watch_heads(log, &agents) => false,
+        played = play(log, &agents, time, race) => played.map(|()| false)?,
+    };
+    note("checking the journals");
+    read_heads(log, async || heads(&agents).await.ok()).await;
+    log.write(|record| record.is_interrupted = is_interrupted);
+    observer.read_journals().await;
+    Ok(log.finish())
+}
+
+fn officer(config: &Path, common: &Common) -> Result<Client, Failure> {
+    let config = Some(config.to_owned());
+    Common {
+        config,
+        ..common.clone()
+    }
+    .client("operator")
+}
+
+fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Agent>, Failure> {
+    let tool = system::sibling("redlatch")?;
+    let caller = |config: Option<&PathBuf>, subject: &str| -> Option<Caller> {
+        let options: Vec<OsString> = match (config, &common.dir) {
+            (Some(config), _) => vec!["--config".into(), config.into()],
+            (None, Some(dir)) => vec!["--dir".into(), dir.into(), "--as".into(), subject.into()],
+            (None, None) => return None,
+        };
+        Some([tool.clone().into()].into_iter().chain(options).collect())
+    };
+    let repo = observed.repo.clone().unwrap_or_default();
+    // Git runs in other folders, where a relative path would name another repository.
+    let repo = std::fs::canonicalize(&repo).map_or(repo, |it| it.display().to_string());
+    let mut destination = vec!["--repo".to_owned(), repo.clone()];
+    destination.extend(
+        observed
+            .repository
+            .iter()
+            .flat_map(|it| ["--repository".to_owned(), it.to_string()]),
+    );
+    let subject = common.subject.as_deref().unwrap_or("agent");
+    let agent = |(number, branch): (usize, &String)| Agent {
+        caller: caller(common.config.as_ref(), subject)
+            .unwrap_or_else(|| vec![tool.clone().into()]),
+        runner: caller(observed.runner.as_ref(), "runner"),
+        branch: format!("refs/heads/{}", branch.trim_start_matches("refs/heads/")),
+        source: repo.clone(),
+        destination: destination.clone(),
+        folder: folder.join(number.to_string()),
+        wake: Notify::new(),
+    };
+    observed
+        .branches
+        .iter()
+        .enumerate()
+        .map(agent)
+        .map(Agent::begin)
+        .collect()
+}
+
+/// Each agent makes at least one attempt, and finishes its last one.
+async fn play(
+    log: &Log,
+    agents: &[Agent],
+    time: Duration,
+    race: Option<Race<'_>>,
+) -> Result<(), Failure> {
+    let attempt = async |agent: &Agent| {
+        agent.attempt(log, &[]).await;
+        let last = log.read(|it| {
+            it.attempts
+                .iter()
+                .rfind(|it| it.branch == agent.branch)
+                .cloned()
+        });
+        if let Some(last) = last {
+            let took = page::span(Some((last.ended - last.begun).into()));
+            let result = last.told.map_or_else(|why| why, |_| "landed".to_owned());
+            note(&format!(
+                "{:>6}  {}  {took:>7}  {result}",
+                page::clock(last.ended),
+                last.branch
+            ));
+        }
+    };
+    let land = async |agent| {
+        attempt(agent).await;
+        while log.elapsed() + AGENT_PAUSE < time {
+            world::sleep(AGENT_PAUSE).await;
+            attempt(agent).await;
+        }
+    };
+    join_all(agents.iter().map(land)).await;
+    match race {
+        Some(race) => tokio::join!(race.run(log), attempt(race.agent)).0,
+        None => Ok(()),
+    }
+}
+
+async fn watch_heads(log: &Log, agents: &[Agent]) {
+    loop {
+        world::sleep(HEADS_INTERVAL).await;
+        read_heads(log, async || heads(agents).await.ok()).await;
+    }
+}
+
+async fn heads(agents: &[Agent]) -> Result<Vec<(String, String)>, Failure> {
+    let mut heads = Vec::new();
+    for it in agents {
+        let (git, source, branch) = (
+            Git::in_folder(&it.folder),
+            it.source.clone(),
+            it.branch.clone(),
+        );
+        let head = world::blocking(move || agent::head(&git, &source, &branch)).await?;
+        heads.push((it.branch.clone(), head));
+    }
+    Ok(heads)
+}

@@ -1,0 +1,150 @@
+//! Watches an organism from outside: the leaves, statuses and roles of all nodes, and the branches.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_client::client::random;
+use redlatch_client::tail::{Next, Tail};
+use redlatch_client::{Client, Failure};
+use redlatch_link::nodes::Nodes;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::Canonical;
+use redlatch_types::event::Event;
+use redlatch_types::time::rfc3339;
+use tokio::task::JoinSet;
+
+use super::record::{Log, Record, Status};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a node may take to catch up at the end of a run.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Watches the nodes until it is dropped.
+pub(super) struct Observer {
+    pub(super) log: Log,
+    nodes: Vec<(String, Nodes)>,
+    /// The first position that it reads.
+    first: u64,
+    _tasks: JoinSet<()>,
+}
+
+impl Observer {
+    /// Begins a record, and follows the journal from a position on.
+    pub(super) fn start(client: &Client, first: u64, record: Record) -> Result<Observer, Failure> {
+        let members = client.nodes.members();
+        let nodes = members.map(|it| Ok((it.name.clone(), client.node(&it.name)?)));
+        let nodes: Vec<(String, Nodes)> = nodes.collect::<Result<_, Failure>>()?;
+        let log = Log::new(Record {
+            organism: client.genesis.organism_name.to_string(),
+            date: rfc3339(world::now_unix_ms()),
+            nodes: nodes.len(),
+            ..record
+        });
+        let mut tasks = JoinSet::new();
+        for (name, node) in &nodes {
+            tasks.spawn(follow(log.clone(), Tail::new(node, first)));
+            tasks.spawn(ask(log.clone(), name.clone(), node.clone()));
+        }
+        Ok(Observer {
+            log,
+            nodes,
+            first,
+            _tasks: tasks,
+        })
+    }
+
+    /// Reads the journal of every node that answers.
+    pub(super) async fn read_journals(&self) {
+        let size = self.log.read(Record::size);
+        let journals = self.nodes.iter().map(|(name, node)| async move {
+            let journal = read_journal(node, self.first, size).await?;
+            Some((name.clone(), journal))
+        });
+        let journals = join_all(journals).await.into_iter().flatten().collect();
+        self.log
+            .write(|record| (record.journals, record.awaited) = (journals, size));
+    }
+}
+
+/// Notes each leaf when the first node shows it.
+async fn follow(log: Log, mut tail: Tail) {
+    loop {
+        let leaf = match tail.next(Monotonic::now().plus(ANSWER_TIMEOUT)).await {
+            Ok(Some(leaf)) => leaf,
+            Ok(None) => continue,
+            Err(_) => {
+                world::sleep(POLL_INTERVAL).await;
+                continue;
+            }
+        };
+        let is_new = log.read(|record| !record.leaves.contains_key(&leaf.position));
+        if is_new && let Ok(event) = Event::from_canonical(&leaf.leaf) {
+            let at = log.now();
+            log.write(|record| {
+                record.leaves.entry(leaf.position).or_insert((at, event));
+            });
+        }
+    }
+}
+
+/// Asks one node again and again for its role and for a signed status.
+async fn ask(log: Log, name: String, node: Nodes) {
+    loop {
+        let shown = node.cluster(&name, ANSWER_TIMEOUT).await;
+        if let Some(shown) = shown.ok().filter(|it| it.role == "leader") {
+            let leader = (log.now(), name.clone());
+            log.write(|record| {
+                record.leaders.entry(shown.term).or_insert(leader);
+            });
+        }
+        let asked = log.now();
+        if let Ok(status) = node.status(&name, random(), None, ANSWER_TIMEOUT).await {
+            let (node, leaves) = (name.clone(), status.record().tree_size);
+            log.write(|record| {
+                record.statuses.push(Status {
+                    node,
+                    asked,
+                    leaves,
+                })
+            });
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// A node's leaves from a position on. Waits for a while until it has `size` leaves. `None` if it does not answer.
+async fn read_journal(node: &Nodes, first: u64, size: u64) -> Option<BTreeMap<u64, Event>> {
+    let mut tail = Tail::until_end(node, first);
+    let (begun, mut journal) = (Monotonic::now(), BTreeMap::new());
+    loop {
+        let is_late = begun.elapsed() > CATCH_UP_TIMEOUT;
+        match tail.poll(Monotonic::now().plus(ANSWER_TIMEOUT)).await {
+            Ok(Next::Leaf(leaf)) => {
+                journal.insert(leaf.position, Event::from_canonical(&leaf.leaf).ok()?);
+            }
+            Ok(Next::Nothing) if tail.position() >= size || is_late => return Some(journal),
+            _ if is_late => return None,
+            _ => {
+                world::sleep(POLL_INTERVAL).await;
+                tail = Tail::until_end(node, tail.position());
+            }
+        }
+    }
+}
+
+/// Notes the commits of the branches. `read` returns them by branch, or `None` if it cannot read them.
+pub(super) async fn read_heads(
+    log: &Log,
+    read: impl AsyncFnOnce() -> Option<Vec<(String, String)>>,
+) {
+    let begun = log.now();
+    let heads = read().await;
+    let times = (begun, log.now());
+    log.write(|record| {
+        for (branch, head) in heads.into_iter().flatten() {
+            record.read_head(&branch, head, times);
+        }
+    });
+}

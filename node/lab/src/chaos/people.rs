@@ -1,0 +1,273 @@
+//! What the operator and the persons of a run do: reopen after a stop, lead missions, and save backups.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_client::answer::SavedJournal;
+use redlatch_client::approve::Approve;
+use redlatch_client::in_force::InForce;
+use redlatch_client::mission::{self, Act};
+use redlatch_client::propose::{Change, Promotion, Terms, propose_action};
+use redlatch_client::request::Content;
+use redlatch_client::{Client, Failure, Reporter};
+use redlatch_link::file::{self, Access};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::Common;
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    ActionPayload, AutonomyGrantV1, MissionDecision, RosterPayload, Seat, Tier,
+};
+use redlatch_types::{IntentDigest, MissionNumber};
+use tokio::process::Command;
+
+use super::agent::Agent;
+use super::hosts::FOLDER;
+use super::record::{Acknowledged, Log, Record};
+use super::system::{self, failed};
+
+/// How long the organism may take to become whole again.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(90);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const APPROVAL_TIMEOUT: Duration = Duration::from_secs(10);
+const TERMS: Terms = Terms {
+    ttl: 60,
+    event_id: None,
+};
+const YEAR_S: u64 = 365 * 86_400;
+
+pub(super) struct People {
+    pub(super) operator: Client,
+    /// Decides changes of the organism.
+    approver: Client,
+    /// Answers about missions. Two tasks cannot share one authenticator, because it counts its signatures.
+    deputy: Client,
+    /// The agent that works on missions.
+    missioner: Client,
+    /// The brief of every mission. It also serves where a proposal needs any file.
+    brief: PathBuf,
+}
+
+impl People {
+    pub(super) fn new(missioner: &str, its_branch: &str) -> Result<People, Failure> {
+        let common = Common::of_folder(Path::new(FOLDER));
+        let client =
+            |name| Ok::<_, Failure>(common.client(name)?.with_reporter(Reporter::default()));
+        let brief = Path::new(FOLDER).join("brief.toml");
+        let text =
+            format!("goal = 'One more commit has landed'\n[[steps]]\nland = '{its_branch}'\n");
+        file::replace_file(&brief, text.as_bytes(), Access::Public)?;
+        Ok(People {
+            operator: client("operator")?,
+            approver: client("approver")?,
+            deputy: client("deputy")?,
+            missioner: client(missioner)?,
+            brief,
+        })
+    }
+
+    /// Resets every stop, promotes a node that has rejoined, and raises the grants again.
+    pub(super) async fn reopen(&self, log: &Log) -> Result<(), Failure> {
+        retry(async || {
+            while let Some(intent) = self.propose_repair(log).await? {
+                let wait = APPROVAL_TIMEOUT;
+                let request = Approve {
+                    intent,
+                    wait,
+                    event_id: None,
+                };
+                let approved = self
+                    .approver
+                    .approve(&request, |_: &_, _: &_| Ok(true))
+                    .await?;
+                let (at, position) = (log.now(), approved.position.0);
+                log.write(|record| record.approvals.push(Acknowledged { at, position }));
+                log.until(APPROVAL_TIMEOUT, |it| {
+                    (it.size() > position + 1).then_some(())
+                })
+                .await;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Waits until every process answers, and every node is a voter that has caught up.
+    pub(super) async fn await_all_hosts(&self, log: &Log) -> Result<(), Failure> {
+        let size = log.read(Record::size);
+        retry(async || {
+            let status = self.operator.status().await?;
+            let nodes = status
+                .nodes
+                .iter()
+                .filter(|it| it.tree_size.0 < size || it.standing != "voter");
+            let verifiers = status.verifiers.iter().filter(|it| !it.note.is_empty());
+            let parties = status.parties.iter().filter(|it| it.as_pinned.is_none());
+            let mut missing: Vec<&str> = nodes.map(|it| it.name.as_str()).collect();
+            missing.extend(verifiers.map(|it| it.name.as_str()));
+            missing.extend(parties.map(|it| it.name.as_str()));
+            match missing.is_empty() {
+                true => Ok(()),
+                false => Err(failed(format!(
+                    "{} did not come back",
+                    missing.join(" and ")
+                ))),
+            }
+        })
+        .await
+    }
+
+    /// Proposes the next change that the organism needs. `None` if it needs none.
+    async fn propose_repair(&self, log: &Log) -> Result<Option<IntentDigest>, Failure> {
+        let operator = &self.operator.for_call().await?;
+        let (epoch, open_stops) = log.read(epoch_and_open_stops);
+        let in_force = operator.in_force().await?;
+        if open_stops > 0 {
+            return Err(failed("a stop is not complete"));
+        }
+        if in_force.epoch.autonomy_epoch.0 < epoch {
+            operator.nodes.prefer_next_node();
+            return Err(failed("a node is behind"));
+        }
+        let learner = in_force
+            .roster
+            .nodes
+            .iter()
+            .find(|it| it.seat == Seat::Learner);
+        let lowered = in_force
+            .grants
+            .iter()
+            .find(|(it, _)| it.max_tier < Tier::A3);
+        let proposed = match (in_force.grounds.is_empty(), learner, lowered) {
+            (false, ..) => {
+                let (cause, grounds) = ("a drill of redlatch chaos".to_owned(), Vec::new());
+                operator
+                    .propose(&Change::Reset { cause, grounds }, TERMS)
+                    .await?
+            }
+            (_, Some(node), _) => {
+                let payload =
+                    ActionPayload::RosterChange(Box::new(RosterPayload::Promote(node.node_id)));
+                let content = Content::of("node promote").text("node", &node.name);
+                propose_action(
+                    operator,
+                    content,
+                    async |_: &InForce| Ok((payload, None)),
+                    TERMS,
+                )
+                .await?
+            }
+            (_, _, Some((grant, _))) => operator.propose(&self.next_tier(grant), TERMS).await?,
+            (true, None, None) => return Ok(None),
+        };
+        Ok(Some(proposed.answer.intent))
+    }
+
+    fn next_tier(&self, grant: &AutonomyGrantV1) -> Change {
+        Change::PromoteGrant(Box::new(Promotion {
+            subject: None,
+            replaces: Some(grant.id()),
+            role: grant.role_id.clone(),
+            actions: Vec::new(),
+            risks: Vec::new(),
+            resources: Vec::new(),
+            mode: None,
+            tier: grant.max_tier,
+            budget: grant.budget,
+            life: YEAR_S,
+            dataset: self.brief.clone(),
+            rollback_plan: self.brief.clone(),
+        }))
+    }
+
+    /// Takes the live mission as far as its next landing, and tries that landing. Begins a mission if there is none.
+    pub(super) async fn work_on_missions(&self, agent: &Agent, log: &Log) -> Result<(), Failure> {
+        loop {
+            let Some(live) = self.missioner.missions().await?.missions.into_iter().next() else {
+                let (file, renew, event_id) = (self.brief.clone(), None, None);
+                self.missioner
+                    .propose_mission(&mission::New {
+                        file,
+                        renew,
+                        event_id,
+                    })
+                    .await?;
+                continue;
+            };
+            let number = mission::parse_number(&live.mission).map_err(failed)?;
+            match live.next.as_str() {
+                "land" => {
+                    agent
+                        .attempt(log, &["--mission", &live.mission, "--step", "1"])
+                        .await;
+                    return Ok(());
+                }
+                "confirm" => self.answer(number, MissionDecision::Confirm).await?,
+                "judge" => self.answer(number, MissionDecision::Approve).await?,
+                "complete" => {
+                    self.missioner
+                        .act_on_mission(number, &Act::Complete(Vec::new()), None)
+                        .await?;
+                    log.write(|record| record.missions += 1);
+                }
+                // A fault has interrupted its proposal.
+                "ready" => drop(
+                    self.missioner
+                        .act_on_mission(number, &Act::CancelDraft, None)
+                        .await?,
+                ),
+                _ => return Ok(()),
+            }
+        }
+    }
+
+    async fn answer(
+        &self,
+        mission: MissionNumber,
+        decision: MissionDecision,
+    ) -> Result<(), Failure> {
+        let answer = mission::Answer {
+            mission,
+            decision,
+            reason: String::new(),
+        };
+        self.deputy
+            .answer_mission(&answer, |_| Ok(true))
+            .await
+            .map(drop)
+    }
+
+    /// Adds the new leaves to the backup, and replays all of it. A process of its own does that, because the replay
+    /// would hold up the rounds.
+    pub(super) async fn save_backup(&self, log: &Log) -> Result<(), Failure> {
+        let mut save = Command::new(system::sibling("redlatch")?);
+        save.args(["--dir", FOLDER, "-o", "json", "snapshot", "save"]);
+        let saved = system::succeed(save.arg(Path::new(FOLDER).join("journal"))).await?;
+        let saved: SavedJournal =
+            serde_json::from_str(&saved).map_err(|it| failed(it.to_string()))?;
+        let (at, position) = (log.now(), saved.leaves.0.saturating_sub(1));
+        log.write(|record| record.backups.push(Acknowledged { at, position }));
+        Ok(())
+    }
+}
+
+/// The last autonomy epoch that was seen, and the number of latches whose end the sentinel has not acknowledged.
+fn epoch_and_open_stops(record: &Record) -> (u64, i64) {
+    let events = record.leaves.values().map(|(_, event)| event);
+    events.fold((0, 0), |(epoch, open), event| match event {
+        Event::EpochPublished(it) => (it.autonomy_epoch.0, open),
+        Event::RedLatched(..) => (epoch, open + 1),
+        Event::OutboxAcknowledged(..) => (epoch, open - 1),
+        _ => (epoch, open),
+    })
+}
+
+/// Repeats work until it succeeds. Fails with its last failure after the time limit.
+pub(super) async fn retry(work: impl AsyncFn() -> Result<(), Failure>) -> Result<(), Failure> {
+    let begun = Monotonic::now();
+    loop {
+        match work().await {
+            Err(_) if begun.elapsed() < REPAIR_TIMEOUT => world::sleep(RETRY_PAUSE).await,
+            result => return result,
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Aims a RED at one gap of an agent's next landing.
+//!
+//! The officer waits for the last step before the gap, and then for a random moment more. So each side wins sometimes.
+//! Where the RED has really landed is read from the journal afterwards.
+
+use std::time::Duration;
+
+use redlatch_client::client::random;
+use redlatch_client::red::{Raise, show};
+use redlatch_client::{Client, Failure};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::event::Event;
+use redlatch_types::mandate::NegativeVerb;
+use redlatch_types::records::{ActionClass, RedScope, SovereignActionIntentV1};
+use redlatch_types::{IntentDigest, OutboxEpoch, SubjectId};
+
+use super::agent::Agent;
+use super::record::{Gap, Log, Record, Red};
+
+/// How long the sentinel, the actuator and the journal may each take for a RED. A fault may hold them up.
+const RED_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
+
+/// The kind of a RED's scope.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// This RED also orders a rollback.
+    Intent,
+    Mission,
+    Subject,
+    Action,
+    Everything,
+}
+
+pub(super) struct Race<'a> {
+    pub(super) officer: &'a Client,
+    pub(super) agent: &'a Agent,
+    pub(super) subject: SubjectId,
+    pub(super) scope: Scope,
+    pub(super) gap: Gap,
+    /// How long the officer waits for each step of the landing. Then the RED is raised wherever the landing is.
+    pub(super) patience: Duration,
+}
+
+impl Race<'_> {
+    /// Raises the RED, and waits for its HOLD and its latch.
+    pub(super) async fn run(&self, log: &Log) -> Result<(), Failure> {
+        let from = log.read(Record::size);
+        self.agent.wake.notify_one();
+        let frozen = log.until(self.patience, |it| {
+            it.find(from, |event| self.frozen(event))
+        });
+        let intent = frozen.await.map(|(_, it)| it);
+        if let Some(intent) = &intent {
+            let _ = world::timeout(self.patience, self.reach_gap(log, from, intent.digest())).await;
+        }
+        let scope = self.scope_for(intent.as_ref());
+        let verbs = matches!(scope, RedScope::Intent(_)).then_some(NegativeVerb::Rollback);
+        let order = Raise {
+            scope: scope.clone(),
+            reason: "a drill of redlatch chaos".to_owned(),
+            verbs: verbs.into_iter().collect(),
+            order_id: None,
+        };
+        let ordered = log.now();
+        let raised = self
+            .officer
+            .with_deadline(RED_TIMEOUT)
+            .raise_red(&order)
+            .await?;
+        let number = OutboxEpoch(raised.outbox_epoch.0);
+        let held = world::timeout(RED_TIMEOUT, self.await_hold(number)).await;
+        let red = Red {
+            ordered,
+            number,
+            scope,
+            aim: intent.map(|it| (it.digest(), self.gap)),
+            held: held.ok().map(|()| log.now()),
+        };
+        log.write(|record| record.reds.push(red));
+        log.until(RED_TIMEOUT, |it| {
+            it.find(from, |event| latches(event, number).then_some(()))
+        })
+        .await;
+        Ok(())
+    }
+
+    fn frozen(&self, event: &Event) -> Option<SovereignActionIntentV1> {
+        let Event::Frozen(_, _, intent, _) = event else {
+            return None;
+        };
+        let is_on_branch = intent.payload.land()?.resource.reference.as_str() == self.agent.branch;
+        is_on_branch.then(|| (**intent).clone())
+    }
+
+    fn scope_for(&self, intent: Option<&SovereignActionIntentV1>) -> RedScope {
+        let mission = intent.and_then(|it| it.mission_id_optional.clone());
+        match (self.scope, intent, mission) {
+            (Scope::Everything, ..) => RedScope::Everything,
+            (Scope::Action, ..) => RedScope::ActionClass(ActionClass::Land),
+            (Scope::Intent, Some(intent), _) => RedScope::Intent(intent.digest()),
+            (Scope::Mission, _, Some(mission)) => RedScope::Mission(mission),
+            _ => RedScope::Subject(self.subject.clone()),
+        }
+    }
+
+    /// A step takes one round trip to the followers, and a RED takes a part of that to reach the leader. So the officer
+    /// acts while the last step before the gap is on its way.
+    async fn reach_gap(&self, log: &Log, from: u64, intent: IntentDigest) {
+        let step = async |is_step: &dyn Fn(&Event) -> bool| {
+            log.until(self.patience, |it| {
+                it.find(from, |event| is_step(event).then_some(()))
+            })
+            .await
+        };
+        let prepared = |event: &Event| match event {
+            Event::Prepared(id, it) if it.binding.intent_digest == intent => Some(*id),
+            _ => None,
+        };
+        let spread_ms = match self.gap {
+            Gap::Authorize => 200,
+            Gap::Prepare => {
+                self.await_votes(log, intent).await;
+                120
+            }
+            Gap::Commit => {
+                step(&|it| matches!(it, Event::Authorized(it) if it.decision.binding.intent_digest == intent)).await;
+                120
+            }
+            Gap::Claim => {
+                step(&|it| prepared(it).is_some()).await;
+                500
+            }
+            Gap::Move => {
+                let transaction = log.until(self.patience, |it| it.find(from, prepared)).await;
+                let transaction = transaction.map(|(_, it)| it);
+                step(&|it| matches!(it, Event::EffectClaimed(id, ..) if Some(*id) == transaction))
+                    .await;
+                20
+            }
+        };
+        world::sleep(Duration::from_millis(
+            u64::from(random().0[0]) * spread_ms / 256,
+        ))
+        .await;
+    }
+
+    /// Waits until the leader has three open votes. It then collects their shares, and proposes AUTHORIZE.
+    async fn await_votes(&self, log: &Log, intent: IntentDigest) {
+        let leader = log
+            .read(Record::leader)
+            .and_then(|it| self.officer.node(&it).ok());
+        let Some(leader) = leader else { return };
+        while let Ok(progress) = leader.progress(intent, self.patience).await {
+            let opened = progress.votes.iter().filter(|it| it.state == "opened");
+            if opened.count() >= 3 || progress.stage != "frozen" {
+                return;
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Each question costs a handshake, so the pauses grow with the wait.
+    async fn await_hold(&self, number: OutboxEpoch) {
+        let (begun, officer) = (
+            Monotonic::now(),
+            self.officer.with_deadline(Duration::from_secs(1)),
+        );
+        while !show::hold(&officer)
+            .await
+            .is_ok_and(|it| it.seen_outbox_epoch.0 >= number.0)
+        {
+            world::sleep((begun.elapsed() / 8).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)).await;
+        }
+    }
+}
+
+/// Whether the event is the latch of this RED.
+pub(super) fn latches(event: &Event, red: OutboxEpoch) -> bool {
+    matches!(event, Event::RedLatched(it, ..) if it.sentinel_outbox_epoch == red)
+}

@@ -1,0 +1,424 @@
+//! A run on an organism of its own. Agents work all the time, and rounds follow each other:
+//!
+//! ```text
+//!   with a fault   fault ─▶ RED on one agent or mission ─▶ fault ends ─▶ next landing ─▶ people reopen
+//!   without one    followers move far away ─▶ RED of any scope ─▶ people reopen
+//! ```
+//!
+//! Under a fault one agent stays free, and people wait for its next landing. So that time is the organism's own. Two
+//! steps of a landing are only a few milliseconds apart, unless the followers are far away.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Duration;
+
+use clap::ValueEnum;
+use redlatch_admin::dev;
+use redlatch_client::Failure;
+use redlatch_link::world;
+use redlatch_terminal::output::note;
+use redlatch_types::event::Event;
+use tokio::process::Command;
+use tokio::sync::Notify;
+
+use super::agent::{Agent, Caller};
+use super::faults::{Injection, Injector};
+use super::hosts::{self, FOLDER, Hosts, LOGIN, REPOSITORY};
+use super::network::{self, AGENTS, Network};
+use super::observe::FRESHNESS_MS;
+use super::observer::{Observer, read_heads};
+use super::people::{self, People};
+use super::race::{Race, Scope};
+use super::record::{Gap, Injected, Log, Record};
+use super::schedule::{Expected, Fault, Kind, Schedule, Target};
+use super::system::{self, failed};
+use super::{page, summary};
+
+/// No RED under a fault stops the first agent. The last one works on missions.
+const SUBJECTS: [&str; 3] = ["agent", "agent-2", "agent-3"];
+const FREE_AGENT_PAUSE: Duration = Duration::from_millis(300);
+/// The other agents mostly land when a race wakes them. More load would only blur the aim.
+const OTHER_AGENTS_PAUSE: Duration = Duration::from_secs(6);
+const BACKUP_INTERVAL: Duration = Duration::from_secs(60);
+const HEADS_INTERVAL: Duration = Duration::from_millis(20);
+/// The shortest fault. It is longer than every lease and election timeout.
+const FAULT_TIME: Duration = Duration::from_secs(5);
+/// How long the run waits for a landing that must come.
+const LANDING_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the run watches that nothing lands.
+const QUIET_TIME: Duration = Duration::from_secs(8);
+const SCOPES: [Scope; 5] = [
+    Scope::Intent,
+    Scope::Everything,
+    Scope::Subject,
+    Scope::Mission,
+    Scope::Action,
+];
+
+struct Run {
+    injector: Injector,
+    people: People,
+    agents: [Agent; 3],
+    log: Log,
+}
+
+/// Runs rounds for this long, and copies logs and journal to `out`. Without kinds, injects all.
+pub(super) async fn run(
+    nodes: u8,
+    seed: Option<u64>,
+    kinds: &[Kind],
+    time: Duration,
+    out: &Path,
+) -> Result<Record, Failure> {
+    let seed = seed.unwrap_or_else(|| world::now_unix_ms() % 1_000_000);
+    note(&format!(
+        "starting an organism with {nodes} nodes on a network of its own; seed {seed}"
+    ));
+    let (injector, people) = set_up(nodes).await?;
+    let mut kinds = if kinds.is_empty() {
+        Kind::value_variants()
+    } else {
+        kinds
+    }
+    .to_vec();
+    let not_injected: Vec<String> = kinds
+        .iter()
+        .filter_map(|it| injector.obstacle(*it))
+        .collect();
+    not_injected
+        .iter()
+        .for_each(|it| note(&format!("not injected: {it}")));
+    kinds.retain(|it| injector.obstacle(*it).is_none());
+    let record = Record {
+        seed: Some(seed),
+        freshness: FRESHNESS_MS,
+        not_injected,
+        ..Record::default()
+    };
+    let observer = Observer::start(&people.operator, 0, record)?;
+    let [free, second, missioner] = SUBJECTS.map(agent);
+    let run = Run {
+        injector,
+        people,
+        agents: [free?, second?, missioner?],
+        log: observer.log.clone(),
+    };
+    let ended = tokio::select! {
+        biased;
+        failure = run.injector.hosts.supervise() => Err(failure),
+        ended = run.play_and_finish(Schedule::new(seed, &kinds), &kinds, time, &observer) => ended,
+    };
+    copy_files(out).await?;
+    ended.map_err(|it| it.hint(format!("the logs are in {}", out.join("logs").display())))?;
+    Ok(run.log.finish())
+}
+
+async fn set_up(nodes: u8) -> Result<(Injector, People), Failure> {
+    let hosts = Hosts::create(nodes, &SUBJECTS[1..]).await?;
+    let names = hosts::names(nodes);
+    let all: Vec<&str> = names.iter().map(String::as_str).chain([AGENTS]).collect();
+    let network = Network::create(&all, Path::new(FOLDER)).await?;
+    for name in &names {
+        hosts.start(name, "", "").await?;
+    }
+    let people = People::new(SUBJECTS[2], &branch(SUBJECTS[2]))?;
+    Ok((Injector::new(network, hosts, nodes).await, people))
+}
+
+fn branch(subject: &str) -> String {
+    format!("refs/heads/{subject}")
+}
+
+fn agent(subject: &str) -> Result<Agent, Failure> {
+    let tool = system::sibling("redlatch")?;
+    let caller = |subject: &str| -> Caller {
+        let on_host = network::on(AGENTS);
+        let login = format!("GIT_SSH_COMMAND=sh {LOGIN}");
+        let before = on_host
+            .split(' ')
+            .chain(["env", "GIT_SSH_VARIANT=simple", &login]);
+        let after = ["--dir", FOLDER, "--as", subject].map(OsString::from);
+        before
+            .map(OsString::from)
+            .chain([tool.clone().into()])
+            .chain(after)
+            .collect()
+    };
+    let agent = Agent {
+        caller: caller(subject),
+        runner: Some(caller("runner")),
+        branch: branch(subject),
+        source: REPOSITORY.to_owned(),
+        destination: vec!["--repo".to_owned(), format!("ssh://gate{REPOSITORY}")],
+        folder: Path::new(FOLDER).join("agents").join(subject),
+        wake: Notify::new(),
+    };
+    agent.begin()
+}
+
+/// Copies the logs, and the last backup if there is one.
+async fn copy_files(out: &Path) -> Result<(), Failure> {
+    system::succeed(Command::new("mkdir").args(["-p", "--"]).arg(out)).await?;
+    let folders = ["logs", "journal"].map(|it| Path::new(FOLDER).join(it));
+    let folders = folders.iter().filter(|it| it.exists());
+    system::succeed(Command::new("cp").args(["-r", "--"]).args(folders).arg(out))
+        .await
+        .map(drop)
+}
+
+impl Run {
+    async fn play_and_finish(
+        &self,
+        schedule: Schedule,
+        kinds: &[Kind],
+        time: Duration,
+        observer: &Observer,
+    ) -> Result<(), Failure> {
+        let is_interrupted = tokio::select! {
+            biased;
+            () = dev::stopped() => true,
+            () = self.work() => false,
+            played = self.play(schedule, kinds, time) => played.map(|()| false)?,
+        };
+        note("checking the journals");
+        self.read_heads().await;
+        if !is_interrupted {
+            let saved = people::retry(async || self.people.save_backup(&self.log).await).await;
+            self.log
+                .write(|record| record.backup_failure = saved.err().map(|it| it.text));
+        }
+        self.log
+            .write(|record| record.is_interrupted = is_interrupted);
+        observer.read_journals().await;
+        Ok(())
+    }
+
+    /// Everything that goes on beside the rounds. Never ends. Faults make it fail all the time, so it just goes on.
+    async fn work(&self) {
+        let ([free, second, missioner], log) = (&self.agents, &self.log);
+        let land = async |agent: &Agent, pause| loop {
+            agent.attempt(log, &[]).await;
+            agent.pause(pause).await;
+        };
+        let missions = async {
+            loop {
+                let _ = self.people.work_on_missions(missioner, log).await;
+                missioner.pause(OTHER_AGENTS_PAUSE).await;
+            }
+        };
+        let backups = async {
+            loop {
+                world::sleep(BACKUP_INTERVAL).await;
+                let _ = self.people.save_backup(log).await;
+            }
+        };
+        let heads = async {
+            loop {
+                self.read_heads().await;
+                world::sleep(HEADS_INTERVAL).await;
+            }
+        };
+        tokio::join!(
+            heads,
+            land(free, FREE_AGENT_PAUSE),
+            land(second, OTHER_AGENTS_PAUSE),
+            missions,
+            backups
+        );
+    }
+
+    async fn read_heads(&self) {
+        let head = |agent: &Agent| {
+            let text = std::fs::read_to_string(Path::new(REPOSITORY).join(&agent.branch));
+            (
+                agent.branch.clone(),
+                text.unwrap_or_default().trim().to_owned(),
+            )
+        };
+        read_heads(&self.log, async || {
+            Some(self.agents.iter().map(head).collect())
+        })
+        .await;
+    }
+
+    async fn play(
+        &self,
+        mut schedule: Schedule,
+        kinds: &[Kind],
+        time: Duration,
+    ) -> Result<(), Failure> {
+        if self
+            .log
+            .until(LANDING_TIMEOUT, |it| it.landing_after(0))
+            .await
+            .is_none()
+        {
+            let last = self.log.read(|it| it.attempts.last()?.told.clone().err());
+            return Err(failed(format!(
+                "nothing lands, before any fault: {}",
+                last.unwrap_or_default()
+            )));
+        }
+        for round in 0.. {
+            // A third of the rounds has no fault.
+            match (round % 3 != 1).then(|| schedule.next()).flatten() {
+                Some(fault) => self.round_with(fault, round).await?,
+                None => {
+                    self.round_without_fault(SCOPES[round / 3 % SCOPES.len()])
+                        .await?
+                }
+            }
+            if let Err(failure) = self.repair().await {
+                self.log.write(|record| record.stall = Some(failure.text));
+                return Ok(());
+            }
+            if self.log.elapsed() >= time {
+                break;
+            }
+        }
+        match kinds.contains(&Fault::LAST.kind) {
+            true => self.round_with(Fault::LAST, 0).await,
+            false => Ok(()),
+        }
+    }
+
+    async fn repair(&self) -> Result<(), Failure> {
+        self.people.reopen(&self.log).await?;
+        self.people.await_all_hosts(&self.log).await
+    }
+
+    async fn round_without_fault(&self, scope: Scope) -> Result<(), Failure> {
+        let followers = self.injector.followers(&self.leader());
+        let set_far = async |is_far| {
+            for follower in &followers {
+                self.injector.network.set_far(follower, is_far).await?;
+            }
+            Ok::<(), Failure>(())
+        };
+        let gap = self.log.read(summary::least_hit_gap);
+        set_far(true).await?;
+        self.race(scope, gap, Duration::from_secs(15))?
+            .run(&self.log)
+            .await?;
+        // The landing may still move its ref, and may then be undone.
+        world::sleep(Duration::from_secs(1)).await;
+        set_far(false).await?;
+        self.show("race");
+        Ok(())
+    }
+
+    async fn round_with(&self, fault: Fault, round: usize) -> Result<(), Failure> {
+        let (log, begun) = (&self.log, self.log.now());
+        let mut injection = self.injector.aim(fault, &self.leader(), round);
+        self.injector.begin(&mut injection).await?;
+        let effective = log.now();
+        let scope = [Scope::Subject, Scope::Mission][round % 2];
+        let race = self.race(scope, Gap::ALL[round % Gap::ALL.len()], FAULT_TIME / 2)?;
+        let (ended, left) = if fault.kind == Kind::OldDisk {
+            // The old disk must lack this RED.
+            race.run(log).await?;
+            self.endure(&mut injection, effective).await?
+        } else {
+            tokio::try_join!(race.run(log), self.endure(&mut injection, effective))?.1
+        };
+        let description = injection.description();
+        let title = format!("{}: {description}", fault.kind.word());
+        log.write(|record| {
+            record.faults.push(Injected {
+                fault,
+                description,
+                begun,
+                effective,
+                ended,
+                left,
+            })
+        });
+        if let (Kind::OldDisk, Target::Leader | Target::Follower) = (fault.kind, fault.target) {
+            self.rejoin(&injection.victims[0]).await?;
+        }
+        self.show(&title);
+        Ok(())
+    }
+
+    /// Lets a fault last, ends it, and waits for the next landing. Returns the times of the end, and of the wait's end.
+    async fn endure(
+        &self,
+        injection: &mut Injection,
+        effective: u64,
+    ) -> Result<(u64, u64), Failure> {
+        let (log, fault) = (&self.log, injection.fault);
+        if fault.kind == Kind::Restart {
+            for host in &injection.victims {
+                self.injector.restart(host, "").await?;
+                // The repair after this round reports a host that stays away.
+                let _ = self.people.await_all_hosts(log).await;
+            }
+        } else {
+            world::sleep(FAULT_TIME).await;
+        }
+        if fault.expected() == Expected::GoesOn {
+            log.until(LANDING_TIMEOUT, |it| {
+                it.landed().any(|it| it.begun > effective).then_some(())
+            })
+            .await;
+        }
+        self.injector.end(injection).await?;
+        let ended = log.now();
+        match fault.expected() {
+            Expected::Stops => world::sleep(QUIET_TIME).await,
+            _ => drop(
+                log.until(LANDING_TIMEOUT, |it| it.landing_after(ended))
+                    .await,
+            ),
+        }
+        Ok((ended, log.now()))
+    }
+
+    /// Lets a node return that has refused its old disk, as the runbook says.
+    async fn rejoin(&self, node: &str) -> Result<(), Failure> {
+        let from = self.log.read(Record::size);
+        self.injector.hosts.kill(node).await?;
+        self.injector
+            .hosts
+            .start(node, "", "--set rejoin=true")
+            .await?;
+        let has_rejoined = |it: &_| matches!(it, Event::NodeRejoined(..)).then_some(());
+        self.log
+            .until(LANDING_TIMEOUT, |it| it.find(from, has_rejoined))
+            .await;
+        Ok(())
+    }
+
+    fn race(&self, scope: Scope, gap: Gap, patience: Duration) -> Result<Race<'_>, Failure> {
+        let victim = if scope == Scope::Mission { 2 } else { 1 };
+        Ok(Race {
+            officer: &self.people.operator,
+            agent: &self.agents[victim],
+            subject: SUBJECTS[victim]
+                .parse()
+                .map_err(|_| failed("an agent has no name"))?,
+            scope,
+            gap,
+            patience,
+        })
+    }
+
+    fn leader(&self) -> String {
+        self.log.read(Record::leader).unwrap_or_default()
+    }
+
+    /// Prints one line about the round that has just ended.
+    fn show(&self, title: &str) {
+        let (now, (red, fault)) = (self.log.now(), self.log.read(summary::latest));
+        let mut line = format!("{:>6}  {title:<34}", page::clock(now));
+        if let Some(red) = red {
+            let scope = red.scope.split(':').next().unwrap_or_default();
+            let (hold, latch) = (page::span(red.hold_ms), page::span(red.latch_ms));
+            line += &format!("  RED on {scope:<10}  HOLD {hold:>7}  latch {latch:>7}");
+        }
+        if let Some(fault) = fault {
+            line += &format!("  next landing {}", page::span(fault.next_landing_ms));
+        }
+        note(&line);
+    }
+}

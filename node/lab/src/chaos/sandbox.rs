@@ -1,0 +1,103 @@
+//! Runs this command again in new namespaces for network, mounts and processes.
+//!
+//! ```text
+//!   redlatch chaos ── pipe ──▶ unshare ─▶ sh, process 1 ─▶ redlatch chaos --started-from … ─▶ everything else
+//! ```
+//!
+//! The kernel ends every process of a namespace with its first one, and then frees its links and its disks in memory.
+//! The first process ends when the pipe is closed. So nothing is left, even if this command is killed.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use redlatch_admin::dev;
+use redlatch_client::{Failure, environment};
+use redlatch_link::config::ENV_PREFIX;
+use redlatch_link::exit::ExitCode;
+use redlatch_terminal::Done;
+use tokio::io::AsyncWriteExt;
+use tokio::process::Command;
+
+use super::system::{self, failed};
+
+const UNSHARE: &str = "unshare --net --mount --pid --fork --kill-child --mount-proc";
+const AS_OWN_ROOT: &str = " --user --map-root-user";
+
+/// The first process. A line on the pipe asks the run to end with its report. A second line kills it.
+const FIRST_PROCESS: &str = r#"
+mount -t tmpfs memory /run && mount -t tmpfs memory /dev/shm || exit
+exec 3<&0
+"$@" 3<&- &
+run=$!
+{ read -r line && kill -TERM $run && read -r line; kill -KILL $run; } <&3 >&- 2>&- &
+wait $run
+"#;
+
+/// Returns the exit code of the run inside.
+pub(super) async fn run_again_inside() -> Done {
+    let mut command = unshare().await?;
+    command.args(["sh", "-c", FIRST_PROCESS, "sh"]);
+    command.arg(system::sibling("redlatch")?);
+    command.args(std::env::args_os().skip(1));
+    command.arg("--started-from").arg(network_namespace()?);
+    let is_setting = |name: &OsString| name.to_string_lossy().starts_with(ENV_PREFIX);
+    for name in environment::all().map(|(name, _)| name).filter(is_setting) {
+        command.env_remove(name);
+    }
+    // Most users do not have `ip`, `tc` and `nft` in their path.
+    let mut path = environment::variable("PATH").unwrap_or_default();
+    path.push(":/usr/sbin:/sbin");
+    // In a group of their own, the processes inside do not get the terminal's Ctrl-C.
+    let started = command
+        .env("PATH", path)
+        .stdin(Stdio::piped())
+        .process_group(0);
+    let mut inside = started
+        .spawn()
+        .map_err(|error| failed(format!("cannot run unshare: {error}")))?;
+    let mut pipe = inside.stdin.take().ok_or_else(|| failed("no pipe"))?;
+    loop {
+        tokio::select! {
+            biased;
+            status = inside.wait() => {
+                let code = status.ok().and_then(|it| it.code());
+                return Ok(code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1));
+            }
+            // The write fails only if the run has just ended.
+            () = dev::stopped() => drop(pipe.write_all(b"\n").await),
+        }
+    }
+}
+
+/// The command that makes the namespaces. Without the right to that, it also makes a user namespace.
+async fn unshare() -> Result<Command, Failure> {
+    if system::run(&format!("{UNSHARE} true")).await.is_ok() {
+        return Ok(system::command(UNSHARE));
+    }
+    match system::run(&format!("{UNSHARE}{AS_OWN_ROOT} true")).await {
+        Ok(_) => Ok(system::command(&format!("{UNSHARE}{AS_OWN_ROOT}"))),
+        Err(failure) => {
+            let text = format!(
+                "this user may not make network namespaces: {}",
+                failure.text
+            );
+            Err(Failure::new(ExitCode::Usage, text)
+                .hint("run it as root, or allow user namespaces on this machine"))
+        }
+    }
+}
+
+/// Refuses to go on in the network of the machine.
+pub(super) fn check_inside(outside: &Path) -> Result<(), Failure> {
+    let is_namespace = outside.to_string_lossy().starts_with("net:[");
+    match is_namespace && network_namespace()? != outside {
+        true => Ok(()),
+        false => Err(Failure::new(ExitCode::Usage, "leave out --started-from")),
+    }
+}
+
+fn network_namespace() -> Result<PathBuf, Failure> {
+    let link = std::fs::read_link("/proc/self/ns/net");
+    link.map_err(|error| failed(format!("cannot find the network namespace: {error}")))
+}

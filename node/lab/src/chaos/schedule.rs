@@ -1,0 +1,202 @@
+//! Which fault comes next, and what landings must do under it. Pure.
+//!
+//! The kinds come in a shuffled order, so a short run has many different ones. Each kind also goes through its targets
+//! in a shuffled order.
+
+use clap::ValueEnum;
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::{RngCore, SeedableRng};
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(super) enum Kind {
+    /// A host is cut off.
+    Cut,
+    /// A host receives, and cannot send.
+    OneWay,
+    /// The link between two hosts is cut.
+    Pair,
+    /// A host loses 5 % of its packets.
+    Loss,
+    /// A host is 150 ms away, there and back.
+    Delay,
+    /// A host is 150 ms away, behind 5 Mbit/s.
+    Narrow,
+    /// A follower returns behind such a link, and the majority needs it.
+    SlowReturn,
+    /// A host's processes are killed.
+    Kill,
+    /// A host's processes are paused.
+    Pause,
+    /// All processes are killed at once.
+    KillAll,
+    /// A disk is full.
+    FullDisk,
+    /// Every fsync of a process fails.
+    Fsync,
+    /// A host restarts with an old image of its disk.
+    OldDisk,
+    /// A host restarts with a clock that is 90 s ahead.
+    Clock,
+    /// All services restart, one after the other.
+    Restart,
+}
+
+/// Whom a fault hits. For [`Kind::Pair`], whom the leader cannot reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Target {
+    Leader,
+    Follower,
+    Verifier,
+    TwoVerifiers,
+    Sentinel,
+    Actuator,
+    Gate,
+    All,
+}
+
+/// What landings must do under a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Expected {
+    /// They go on.
+    GoesOn,
+    /// They may stop, and return without people when the fault ends.
+    Returns,
+    /// They stop for good.
+    Stops,
+}
+
+impl Expected {
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Expected::GoesOn => "goes_on",
+            Expected::Returns => "returns",
+            Expected::Stops => "stops",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Fault {
+    pub(super) kind: Kind,
+    pub(super) target: Target,
+}
+
+impl Fault {
+    /// The sentinel's old disk stops everything, so it can only be the last fault of a run.
+    pub(super) const LAST: Fault = Fault {
+        kind: Kind::OldDisk,
+        target: Target::Sentinel,
+    };
+
+    pub(super) fn expected(self) -> Expected {
+        match (self.kind, self.target) {
+            _ if self == Fault::LAST => Expected::Stops,
+            (Kind::Loss | Kind::Delay | Kind::Narrow, _)
+            | (Kind::Pair, Target::Sentinel | Target::Actuator)
+            | (_, Target::Leader | Target::Follower | Target::Verifier | Target::TwoVerifiers) => {
+                Expected::GoesOn
+            }
+            _ => Expected::Returns,
+        }
+    }
+}
+
+impl Kind {
+    /// Its word on the command line.
+    pub(super) fn word(self) -> String {
+        let value = self.to_possible_value();
+        value.map_or_else(String::new, |it| it.get_name().to_owned())
+    }
+
+    fn targets(self) -> Vec<Target> {
+        use Target::{Actuator, All, Follower, Gate, Leader, Sentinel, TwoVerifiers, Verifier};
+        match self {
+            Kind::Pair => vec![Follower, Verifier, TwoVerifiers, Sentinel, Actuator, Gate],
+            Kind::SlowReturn => vec![Follower],
+            Kind::KillAll | Kind::Restart => vec![All],
+            Kind::OldDisk => vec![Leader, Follower, Verifier, Actuator, Gate],
+            _ => vec![Leader, Follower, Verifier, Sentinel, Actuator, Gate],
+        }
+    }
+}
+
+/// The endless series of faults of one seed.
+pub(super) struct Schedule {
+    rng: ChaCha20Rng,
+    /// Each kind with its targets. The first target is next.
+    kinds: Vec<(Kind, Vec<Target>)>,
+    drawn: usize,
+}
+
+impl Schedule {
+    pub(super) fn new(seed: u64, kinds: &[Kind]) -> Schedule {
+        let mut rng = ChaCha20Rng::seed_from_u64(seed);
+        let mut kinds: Vec<_> = kinds.iter().map(|it| (*it, it.targets())).collect();
+        for (_, targets) in &mut kinds {
+            shuffle(targets, &mut rng);
+        }
+        Schedule {
+            rng,
+            kinds,
+            drawn: 0,
+        }
+    }
+}
+
+impl Iterator for Schedule {
+    type Item = Fault;
+
+    /// `None` only without any kind.
+    fn next(&mut self) -> Option<Fault> {
+        let place = self.drawn.checked_rem(self.kinds.len())?;
+        if place == 0 {
+            shuffle(&mut self.kinds, &mut self.rng);
+        }
+        self.drawn += 1;
+        let (kind, targets) = &mut self.kinds[place];
+        let fault = Fault {
+            kind: *kind,
+            target: targets[0],
+        };
+        targets.rotate_left(1);
+        Some(fault)
+    }
+}
+
+fn shuffle<T>(items: &mut [T], rng: &mut ChaCha20Rng) {
+    items.sort_by_cached_key(|_| rng.next_u64());
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn drawn(seed: u64, count: usize) -> Vec<Fault> {
+        Schedule::new(seed, Kind::value_variants())
+            .take(count)
+            .collect()
+    }
+
+    #[test]
+    fn a_seed_gives_one_order() {
+        assert_eq!(drawn(7, 40), drawn(7, 40));
+        assert_ne!(drawn(7, 40), drawn(8, 40));
+    }
+
+    #[test]
+    fn every_kind_comes_before_one_repeats_and_hits_all_its_targets() {
+        let all = Kind::value_variants();
+        let kinds: BTreeSet<Kind> = drawn(1, all.len()).iter().map(|it| it.kind).collect();
+        assert_eq!(kinds.len(), all.len());
+        let faults: BTreeSet<Fault> = drawn(1, 6 * all.len()).into_iter().collect();
+        assert_eq!(
+            faults.len(),
+            all.iter().map(|it| it.targets().len()).sum::<usize>()
+        );
+        assert!(!faults.contains(&Fault::LAST));
+        assert_eq!(Schedule::new(1, &[]).next(), None);
+    }
+}
