@@ -93,52 +93,57 @@ fn a_fourth_node_joins_is_promoted_and_needed_and_another_one_leaves() {
 fn a_node_with_a_wiped_disk_is_refused_and_comes_back_by_rejoin_and_promote() {
     let mut organism = Organism::start("rejoin");
     freeze_landing(&organism, "refs/heads/before");
-    organism.kill("n2");
-    organism.wipe("n2");
-    organism.spawn_with("n2", &[]);
-    let (code, output) = organism.wait_for_exit("n2");
+    organism.kill("n1");
+    organism.wipe("n1");
+    organism.spawn_with("n1", &[]);
+    let (code, output) = organism.wait_for_exit("n1");
     assert_eq!(code, Some(REFUSED), "{output}");
     assert!(
         output.contains("rolled_back") && output.contains("rejoin=true"),
         "{output}"
     );
-    let absent = organism.tool(&["node", "rejoin", "n2", "--wait", "0"]);
-    absent.assert_exit(UNAVAILABLE, &["n2 has not rejoined yet", "rejoin=true"]);
+    let absent = organism.tool(&["node", "rejoin", "n1", "--wait", "0"]);
+    absent.assert_exit(UNAVAILABLE, &["n1 has not rejoined yet", "rejoin=true"]);
 
-    organism.spawn_with("n2", &["rejoin=true"]);
-    let back = organism.tool(&["-o", "json", "node", "rejoin", "n2"]);
+    organism.spawn_with("n1", &["rejoin=true"]);
+    let back = organism.tool(&["-o", "json", "node", "rejoin", "n1"]);
     assert_eq!(back.code, Some(0), "{back:#?}");
     assert_eq!(back.json()["seat"], "learner");
     freeze_landing(&organism, "refs/heads/without");
-    eventually("n2 has the journal, but no vote", STEP_TIMEOUT, || {
-        let waits = organism.unready_reason("n2");
+    eventually("n1 has the journal, but no vote", STEP_TIMEOUT, || {
+        let waits = organism.unready_reason("n1");
         waits
             .contains("counts for nothing until it is promoted")
             .then_some(())
     });
-    assert!(!is_voter(&organism, "n2"));
+    assert!(!is_voter(&organism, "n1"));
     // The node's disk records the rejoin. While the node is offline, the tool refuses to promote
     // it.
-    organism.stop("n2");
-    let unseen = organism.tool(&["node", "promote", "n2"]);
-    unseen.assert_exit(UNAVAILABLE, &["n2 does not answer", "--unseen"]);
-    organism.spawn_with("n2", &[]);
+    organism.stop("n1");
+    let unseen = organism.tool(&["node", "promote", "n1"]);
+    unseen.assert_exit(UNAVAILABLE, &["n1 does not answer", "--unseen"]);
+    organism.spawn_with("n1", &[]);
     // The node reports its own progress. The tool refuses to promote it until it has caught up.
-    let promotion = eventually("n2 has caught up", STEP_TIMEOUT, || {
-        let asked = organism.tool_as("operator", &[], &["node", "promote", "n2"]);
+    let promotion = eventually("n1 has caught up", STEP_TIMEOUT, || {
+        let asked = organism.tool_as("operator", &[], &["node", "promote", "n1"]);
         let intent = (asked.code == Some(0)).then(|| asked.json()["intent"].clone())?;
         intent.as_str().map(str::to_owned)
     });
     let approved = organism.approve("approver", &promotion);
     assert_eq!(approved.json()["stage"], "in_force", "{approved:#?}");
-    organism.wait_ready("n2");
-    assert!(is_voter(&organism, "n2"));
+    organism.wait_ready("n1");
+    assert!(is_voter(&organism, "n1"));
+
+    // The witnesses follow the promotion, although they did not know the first voter's log key.
+    organism
+        .land(&organism.commit("promoted"), 60)
+        .assert_exit(0, &[]);
 
     // The node's vote is needed now. It restarts without the `rejoin` setting.
-    organism.stop("n1");
-    freeze_landing(&organism, "refs/heads/needed");
-    organism.start_again("n1");
     organism.stop("n2");
+    freeze_landing(&organism, "refs/heads/needed");
     organism.start_again("n2");
-    assert!(is_voter(&organism, "n2"));
+    organism.stop("n1");
+    organism.start_again("n1");
+    assert!(is_voter(&organism, "n1"));
 }

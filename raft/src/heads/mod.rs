@@ -250,8 +250,9 @@ impl HeadKeys {
         signed.ok_or(BadHead::NotANode)
     }
 
-    /// A note with the cosignatures of those `signers` that are voters. `None` if they are not a
-    /// majority.
+    /// A note with the signatures of those `signers` that are voters. `None` if they are not a
+    /// majority. One log signature is not enough: a witness that still has the previous roster may
+    /// not know its key, and could then never follow the change.
     fn assemble(&self, signers: &BTreeMap<u64, SignedHead>) -> Option<CosignedHead> {
         let counted = || {
             let signed = signers.iter();
@@ -264,10 +265,9 @@ impl HeadKeys {
         }
         let first = counted().next()?;
         let text = self.text(first.size, &first.root);
-        let mut note = Note::new(text, first.log_signature.clone()).ok()?;
-        for head in counted() {
-            note.add(head.cosignature.clone()).ok()?;
-        }
+        let logs = counted().map(|head| &head.log_signature);
+        let cosignatures = counted().map(|head| &head.cosignature);
+        let note = note_with_lines(&text, logs.chain(cosignatures).collect())?;
         Some(CosignedHead {
             size: first.size,
             root: first.root,

@@ -284,6 +284,17 @@ fn counts_a_learner_once_the_roster_makes_it_a_voter() {
 }
 
 #[test]
+fn a_head_has_the_log_signature_of_every_signer() {
+    let (mut collector, tree) = (collector(), InventedTree(5));
+    record_heads(&mut collector, 5, &[1, 2, 3], &tree);
+    assert_eq!(collector.find_majorities(&tree), Ok(true));
+    let mut without_first = keys_of(&[2, 3]);
+    without_first.nodes.remove(&1);
+    let note = &collector.cosigned().expect("a majority has signed").note;
+    assert_eq!(without_first.head_in(note).map(|it| it.node), Ok(2));
+}
+
+#[test]
 fn drops_a_head_without_a_majority_of_the_new_roster() {
     let (mut collector, tree) = (collector(), InventedTree(6));
     record_heads(&mut collector, 5, &[1, 2], &tree);
