@@ -321,6 +321,10 @@ impl Follower {
             let leaf = leaf.map_err(|late| unavailable(late.to_string()))?;
             let Some(leaf) = leaf.map_err(|status| unavailable(status.message().to_owned()))?
             else {
+                if pause_at.is_some() {
+                    // A majority has more leaves. This node may be cut off from its leader, and never get them.
+                    self.prefer_next_node();
+                }
                 return Ok(true);
             };
             if leaf.position != self.next {

@@ -1,6 +1,7 @@
 //! Tests that a follower of the journal reads every stop, even if nodes hide, replace or delay
 //! leaves.
 
+use redlatch_fakes::cluster::NodeBehaviour;
 use std::time::Duration;
 
 use redlatch_journal::authority::Governance;
@@ -312,6 +313,24 @@ async fn catches_up_with_a_journal_that_keeps_growing() {
     bench.red("two");
     assert_eq!(bench.compare().await, SyncState::CaughtUp);
     assert_eq!(bench.compare().await, SyncState::Behind);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leaves_a_node_that_stays_behind() {
+    for node in 1..=3 {
+        let mut bench = Bench::new().await;
+        bench
+            .parties
+            .cluster
+            .set_behaviour(node, NodeBehaviour::Behind);
+        let latch = bench.red("one");
+        assert_eq!(bench.compare().await, SyncState::Behind);
+        let mut read = Vec::new();
+        for _ in 0..ROUNDS {
+            read.extend(bench.round().await.into_iter().flatten());
+        }
+        assert_eq!(read, [latch], "node {node} is behind");
+    }
 }
 
 #[test]

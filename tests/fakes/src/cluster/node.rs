@@ -84,7 +84,10 @@ impl Node {
 
     /// The leaves that this node shows from a position on.
     fn shown_from(&self, shared: &Shared, from: u64) -> Vec<Result<v1::JournalLeaf, Status>> {
-        let end = shared.size().min(shared.hidden_from.unwrap_or(u64::MAX));
+        let end = match self.behaviour(shared) {
+            NodeBehaviour::Behind => 0,
+            _ => shared.size().min(shared.hidden_from.unwrap_or(u64::MAX)),
+        };
         (from..end).map(|at| Ok(self.shown(shared, at))).collect()
     }
 
