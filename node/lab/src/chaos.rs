@@ -153,7 +153,11 @@ fn write(report: &ChaosReport, out: &Path) -> Result<(), FileError> {
 fn text(report: &ChaosReport, out: &Path) -> String {
     let mut text = format!("{}\n{}\n\n", page::verdict(report), page::totals(report));
     for promise in &report.promises {
-        text += &format!("{:<11} {}\n", promise.state, promise.statement);
+        text += &format!(
+            "{:<11} {}\n",
+            promise.state.replace('_', " "),
+            promise.statement
+        );
         for finding in &promise.findings {
             text += &format!("            - {finding}\n");
         }

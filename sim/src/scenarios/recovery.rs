@@ -70,7 +70,7 @@ struct Remains {
     /// The leaves that the next history keeps.
     backup: Backup,
     findings: Findings,
-    /// The node that ran last. It has the highest term.
+    /// The node that ran last.
     last_node: u64,
     /// A head with which the lost history would continue.
     next_head: Fork,
@@ -79,6 +79,7 @@ struct Remains {
 /// The nodes are lost and restored, and people open the organism again.
 pub(super) async fn nodes_lost(world: &mut World) -> Result<Counts, Failure> {
     let (parties, load) = begin(world).await?;
+    raise_term(world).await?;
     let landing = freeze(world, &load, FREE_AGENT, "kept", STEP_TIMEOUT).await?;
     // The backup has the frozen intent. The leaves that permit its effect may be lost.
     let (_, raft) = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
@@ -138,8 +139,20 @@ fn unexpected(error: impl std::error::Error) -> Failure {
     Failure::Unexpected(exit::chain(&error))
 }
 
-/// All nodes but one are lost at once. The last one has no majority, and campaigns in vain. With an odd seed it
-/// is lost as well. With an even seed people can still read its leaves.
+/// Gives the lost history a higher term than the next one gets. An old store then does not look like a disk that went
+/// back in time, so only its history gives it away.
+async fn raise_term(world: &mut World) -> Result<(), Failure> {
+    let (leader, _) = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
+    world.apply_fault(Fault::Kill(leader));
+    world
+        .until("the next leader", STEP_TIMEOUT, World::leader)
+        .await?;
+    world.start(leader);
+    world.run(QUIET_PERIOD).await
+}
+
+/// All nodes but one are lost at once. With an odd seed the last one is lost as well. With an even seed people can
+/// still read its leaves.
 async fn lose_nodes(world: &mut World, backup: Backup) -> Result<Remains, Failure> {
     let (leader, raft) = world.until("a leader", STEP_TIMEOUT, World::leader).await?;
     let all: BTreeSet<u64> = world.nodes().collect();

@@ -58,15 +58,21 @@ pub(super) fn totals(report: &ChaosReport) -> String {
         .iter()
         .filter(|it| it.failure.is_none())
         .count();
+    let counts = [
+        (report.faults.len() as u64, "fault"),
+        (report.reds.len() as u64, "RED"),
+        (report.landings.len() as u64, "attempt"),
+        (landed as u64, "landing"),
+        (report.approvals.0, "approval"),
+        (report.missions.0, "mission"),
+        (report.backups.0, "backup"),
+    ];
+    let counts =
+        counts.map(|(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" }));
     let mut text = format!(
-        "In {} min: {} faults, {} REDs, {landed} landings in {} attempts, {} approvals, {} missions, {} backups.",
+        "In {} min: {}.",
         clock(report.duration_ms.0),
-        report.faults.len(),
-        report.reds.len(),
-        report.landings.len(),
-        report.approvals,
-        report.missions,
-        report.backups,
+        counts.join(", ")
     );
     if let Some(longest) = report
         .faults
@@ -81,7 +87,7 @@ pub(super) fn totals(report: &ChaosReport) -> String {
     }
     let untested = report.gaps.iter().filter(|it| it.hits.0 == 0).count();
     if untested > 0 {
-        text += &format!(" {untested} of {} gaps were not tested.", report.gaps.len());
+        text += &format!(" Not tested: {untested} of {} gaps.", report.gaps.len());
     }
     text
 }
