@@ -222,14 +222,13 @@ impl<E: Engine> RaftNode<E> {
         let log_store = LogStore::open(engine.clone())?;
         let (offload, archive) = Offload::open(engine.clone(), config.archive)?;
         let rejoined = Arc::new(RejoinRecord::open(engine)?);
-        let cosigner = Cosigner::open(
+        let cosigner = Arc::new(Cosigner::open(
             own_id,
             config.keys.clone(),
             verifiers,
             cosigner_name,
             archive.clone(),
-        )?;
-        let cosigner = Arc::new(cosigner);
+        )?);
         let machine = StateMachine::open(
             &log_store,
             (config.node_id, beginning),

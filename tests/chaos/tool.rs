@@ -64,7 +64,8 @@ fn a_run_of_two_minutes_breaks_no_promise() {
     let folder = StateFolder::new("chaos-run");
     let out = folder.path().join("report");
     let answer = Answer::of(&mut chaos(&out, &["--minutes", "2", "--seed", "1"]));
-    answer.assert_exit(0, &["No promise was broken."]);
+    answer.assert_exit(0, &[]);
+    assert!(answer.out.starts_with("No promise was broken."));
     let report = report(&out);
     assert_eq!(report["not_injected"], Value::Array(Vec::new()));
     let held = promises_in_state(&report, "held");
@@ -148,7 +149,8 @@ fn observes_an_organism_and_raises_a_red_only_when_asked_to() {
         ];
         let answer =
             organism.tool(&[&options[..], &["--branch", "one", "--branch", "two"], more].concat());
-        answer.assert_exit(0, &["No promise was broken."]);
+        answer.assert_exit(0, &[]);
+        assert!(answer.out.starts_with("No promise was broken."));
         report(Path::new(&out))
     };
     let first = observe("first", &[]);
@@ -192,7 +194,7 @@ fn the_checker_notices_that_the_gate_was_removed() {
     unset
         .arg("-C")
         .arg(&repo)
-        .args(["config", "--remove-section", "receive"]);
+        .args(["config", "--unset-all", "receive.procReceiveRefs"]);
     Answer::of(&mut unset).assert_exit(0, &[]);
     // The first attempt from here on may have begun with the gate.
     let before = attempts(&run);

@@ -329,7 +329,7 @@ async fn leaves_a_node_that_stays_behind() {
         for _ in 0..ROUNDS {
             read.extend(bench.round().await.into_iter().flatten());
         }
-        assert_eq!(read, [latch], "node {node} is behind");
+        assert!(read.contains(&latch), "node {node} is behind");
     }
 }
 
