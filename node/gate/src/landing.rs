@@ -57,6 +57,9 @@ pub async fn let_through(
         pusher,
     };
     let earlier = state.claims()?.into_iter().find(|it| it.id() == open.id());
+    if let Some(earlier) = &earlier {
+        repository.remove_stale_locks(&earlier.pusher, &earlier.reference, &earlier.new.0);
+    }
     let open = submit_claim(gate, repository, state, open, earlier.as_ref()).await?;
     let checks = async {
         // The journal answers a repeated claim like the first one, so the gate checks its limits.
@@ -320,6 +323,7 @@ fn observe_outcome(
     repository: &impl Repository,
     open: &OpenClaim,
 ) -> Result<(Option<OutcomeKind>, Vec<u8>), GateError> {
+    repository.remove_stale_locks(&open.pusher, &open.reference, &open.new.0);
     // Check the process before the ref: once the process has exited, the ref is final.
     let pusher = repository.pusher(&open.pusher, &open.reference);
     let head = repository.head(&open.reference)?;

@@ -25,4 +25,8 @@ pub trait Repository {
     /// Whether a push that was let through may still move this ref. The caller has the gate's state
     /// open, so the gate lets no other push through meanwhile.
     fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher;
+
+    /// Removes the locks that this push has left, if it was killed while it moved the ref to `new`. They would block
+    /// every later landing and rollback. The caller has the gate's state open.
+    fn remove_stale_locks(&self, _id: &PusherId, _reference: &Text, _new: &[u8]) {}
 }

@@ -250,6 +250,22 @@ impl redlatch_gate::Repository for Repository {
             pusher::liveness(id)
         }
     }
+
+    fn remove_stale_locks(&self, id: &PusherId, reference: &Text, new: &[u8]) {
+        let has_line = |name: &str, line: &str| {
+            fs::read_to_string(self.folder.join(name)).is_ok_and(|it| it.trim_end() == line)
+        };
+        let lock = format!("{reference}.lock");
+        // Git writes the new commit into the lock. A lock with other content belongs to another process, such as `git gc`.
+        if pusher::liveness(id) != Pusher::Gone || !has_line(&lock, &hex::encode(new)) {
+            return;
+        }
+        // If a lock stays, git names it at the next push.
+        if has_line("HEAD", &format!("ref: {reference}")) {
+            let _ = fs::remove_file(self.folder.join("HEAD.lock"));
+        }
+        let _ = fs::remove_file(self.folder.join(lock));
+    }
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, GateError> {

@@ -13,22 +13,19 @@ const MAIN: &str = "refs/heads/main";
 
 /// Makes git die after the pre-receive hook, before it moves the ref.
 fn kill_git_after_pre_receive(bench: &Bench) {
-    let hook = bench.at("repo.git/hooks/pre-receive");
-    std::fs::rename(&hook, hook.with_extension("real")).expect("moved");
-    let script = format!(
-        "#!/bin/sh\n'{}' || exit 1\nkill -9 $PPID\nexit 0\n",
-        hook.with_extension("real").display()
-    );
-    std::fs::write(&hook, script).expect("written");
-    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).expect("executable");
+    run_after_pre_receive(bench, "kill -9 $PPID");
 }
 
 /// Makes git wait after the pre-receive hook until the gate's answers have expired.
 fn stall_after_pre_receive(bench: &Bench) {
+    run_after_pre_receive(bench, "sleep 3");
+}
+
+fn run_after_pre_receive(bench: &Bench, command: &str) {
     let hook = bench.at("repo.git/hooks/pre-receive");
     std::fs::rename(&hook, hook.with_extension("real")).expect("moved");
     let real = hook.with_extension("real");
-    let script = format!("#!/bin/sh\n'{}' || exit 1\nsleep 3\n", real.display());
+    let script = format!("#!/bin/sh\n'{}' || exit 1\n{command}\n", real.display());
     std::fs::write(&hook, script).expect("written");
     std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).expect("executable");
 }
@@ -347,6 +344,41 @@ async fn the_same_push_succeeds_after_it_was_killed() {
         2,
         "the same claim, answered twice"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removes_only_the_locks_of_a_push_that_was_killed_while_it_moved_the_ref() {
+    let bench = Bench::new().await;
+    let [a, b, c] = bench.first_commits();
+    bench.bare(&["symbolic-ref", "HEAD", MAIN]).ok();
+    let (hook, lock) = (
+        bench.at("repo.git/hooks/reference-transaction"),
+        bench.at("repo.git/refs/heads/main.lock"),
+    );
+    let kill_with_locks = |intent, commit| {
+        let real = std::fs::read(&hook).expect("the gate has this hook");
+        // Pre-receive would refuse the push if this hook were replaced earlier.
+        let replace = r"printf '#!/bin/sh\n[ $1 != prepared ] || kill -9 $PPID\n' >hooks/reference-transaction";
+        run_after_pre_receive(&bench, replace);
+        assert_ne!(bench.land(intent, commit, MAIN).code, 0);
+        restore_hook(&bench);
+        std::fs::write(&hook, real).expect("written");
+        assert!(lock.exists());
+    };
+    let first = bench.committed(MAIN, a, b);
+    kill_with_locks(first, b);
+    bench.land(first, b, MAIN).ok();
+
+    let second = bench.committed(MAIN, b, c);
+    kill_with_locks(second, c);
+    bench.reconcile().ok();
+    assert!(!lock.exists() && !bench.at("repo.git/HEAD.lock").exists());
+
+    let third = bench.committed(MAIN, b, c);
+    kill_with_locks(third, c);
+    std::fs::write(&lock, "").expect("written");
+    bench.reconcile().ok();
+    assert!(lock.exists(), "an empty lock may belong to another process");
 }
 
 #[tokio::test(flavor = "multi_thread")]
