@@ -276,9 +276,28 @@ impl Run {
                 break;
             }
         }
+        self.await_every_branch().await;
         match kinds.contains(&Fault::LAST.kind) {
             true => self.round_with(Fault::LAST, 0).await,
             false => Ok(()),
+        }
+    }
+
+    /// One agent's landings end the wait after a fault. They must not hide a branch that a fault has blocked for good.
+    async fn await_every_branch(&self) {
+        let from = self.log.now();
+        self.agents.iter().for_each(|it| it.wake.notify_one());
+        for Agent { branch, .. } in &self.agents {
+            let has_landed = |it: &Record| {
+                it.landed()
+                    .any(|it| it.branch == *branch && it.ended > from)
+                    .then_some(())
+            };
+            if self.log.until(LANDING_TIMEOUT, has_landed).await.is_none() {
+                self.log.write(|record| {
+                    record.stall = Some(format!("nothing lands on {branch} any more"))
+                });
+            }
         }
     }
 
