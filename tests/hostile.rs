@@ -75,8 +75,13 @@ fn tolerates_one_lying_verifier(organism: &mut Organism, ballots: &mut Ballots) 
     });
     organism.wait_ready("v4");
 
+    // The hostile verifier reads the file all the time, so it must never see a part of a word.
+    let tell = |name: &str| {
+        std::fs::rename(organism.file("next-lie", name), &lie)
+            .expect("the folder of this test is writable")
+    };
     for (name, noted) in LIES {
-        std::fs::write(&lie, name).expect("the folder of this test is writable");
+        tell(name);
         let intent = ballots.begin();
         assert_eq!(
             ballots.wait_for_end(intent),
@@ -88,13 +93,13 @@ fn tolerates_one_lying_verifier(organism: &mut Organism, ballots: &mut Ballots) 
         assert!(notes.contains(noted), "{name}: {notes}");
         assert_eq!(hostile.ended(), None, "{name}: {}", hostile.output());
     }
-    std::fs::write(&lie, "flood").expect("the folder of this test is writable");
+    tell("flood");
     for _ in 0..3 {
         let intent = ballots.begin();
         assert_eq!(ballots.wait_for_end(intent), None, "under a flood");
     }
     assert_eq!(hostile.ended(), None, "{}", hostile.output());
-    std::fs::write(&lie, "misspelt").expect("the folder of this test is writable");
+    tell("misspelt");
     let status = hostile.wait("the hostile verifier ends, because it does not know this lie");
     assert_eq!(status.code(), Some(1), "{}", hostile.output());
 }
