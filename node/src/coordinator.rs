@@ -46,7 +46,7 @@ use crate::view::persons_required;
 
 use advice::AdviceRequests;
 pub use parties::PartyAddresses;
-pub(crate) use parties::{PartyClients, WitnessAnswer};
+pub(crate) use parties::{Party, PartyClients, WitnessAnswer};
 pub(crate) use progress::{Progress, counted_vote, unopened_vote};
 pub(crate) use support::Support;
 

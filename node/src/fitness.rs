@@ -11,6 +11,7 @@ use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::RosterVerifier;
 
 use crate::context::NodeContext;
+use crate::coordinator::Party;
 
 /// Runs until it is aborted.
 pub(crate) async fn hand_over_when_unfit<E: Engine>(context: Arc<NodeContext<E>>) {
@@ -31,8 +32,13 @@ async fn is_fit<E: Engine>(node: Weak<NodeContext<E>>) -> Option<bool> {
         let governance = state.authority.governance.as_ref()?;
         Some(governance.roster.verifiers.clone())
     })?;
-    let probes = verifiers.iter().map(|it| parties.reaches(&it.verifier_id));
-    let (has_sentinel, reached) = futures::join!(parties.reaches_sentinel(), join_all(probes));
+    let voters = verifiers
+        .iter()
+        .map(|it| Party::Verifier(it.verifier_id.clone()))
+        .collect::<Vec<_>>();
+    let probes = voters.iter().map(|it| parties.reaches(it));
+    let (has_sentinel, reached) =
+        futures::join!(parties.reaches(&Party::Sentinel), join_all(probes));
     let reached = verifiers.iter().zip(reached).filter(|(_, it)| *it);
     let has_quorum = can_decide(reached.map(|(verifier, _)| verifier));
     Some(has_sentinel && has_quorum && context.disk.full().is_none())

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_ballot::messages::PublicKeyPackageV1;
 use redlatch_link::transport::{Dialer, Link, TransportError};
+use redlatch_link::world::Monotonic;
 use redlatch_link::{PeerIdentity, Role, client_type, world};
 pub use redlatch_model::settings::PartyAddresses;
 use redlatch_proto::v1;
@@ -84,6 +85,17 @@ pub(crate) struct PartyClients {
     /// The last package of the quorum's public keys that enough verifiers reported.
     package: Mutex<Option<PublicKeyPackageV1>>,
     sentinel: Option<(Link, SentinelConnection)>,
+    /// A second connection to each party, on which a probe never waits behind ballots.
+    probes: BTreeMap<Party, Link>,
+    /// When each party has last answered in a ballot.
+    answered: Mutex<BTreeMap<Party, Monotonic>>,
+}
+
+/// A party that a decision needs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Party {
+    Verifier(VerifierId),
+    Sentinel,
 }
 
 impl PartyClients {
@@ -96,25 +108,31 @@ impl PartyClients {
         roster: &RosterV1,
         addresses: &PartyAddresses,
     ) -> Result<PartyClients, TransportError> {
-        let mut voters = BTreeMap::new();
+        let (mut voters, mut probes) = (BTreeMap::new(), BTreeMap::new());
         for (name, address) in &addresses.verifiers {
             // A replacement may have a name that the current roster does not contain.
             let verifier: VerifierId = name
                 .parse()
                 .map_err(|_| TransportError::NotAnAddress(format!("verifiers.{name}")))?;
-            let link = link(dialer, Role::Verifier, name, address)?;
+            let connect = || link(dialer, Role::Verifier, name, address);
+            probes.insert(Party::Verifier(verifier.clone()), connect()?);
+            let link = connect()?;
             let client = VerifierClient::with_interceptor(link.channel(), link.interceptor());
             voters.insert(verifier, client);
         }
         let sentinel = match &addresses.sentinel {
             None => None,
             Some(address) => {
-                let link = link(
-                    dialer,
-                    Role::Sentinel,
-                    roster.sentinel.name.as_str(),
-                    address,
-                )?;
+                let connect = || {
+                    link(
+                        dialer,
+                        Role::Sentinel,
+                        roster.sentinel.name.as_str(),
+                        address,
+                    )
+                };
+                probes.insert(Party::Sentinel, connect()?);
+                let link = connect()?;
                 let client = SentinelClient::with_interceptor(link.channel(), link.interceptor());
                 Some((link, client))
             }
@@ -123,6 +141,8 @@ impl PartyClients {
             voters,
             package: Mutex::default(),
             sentinel,
+            probes,
+            answered: Mutex::default(),
         })
     }
 
@@ -158,17 +178,31 @@ impl PartyClients {
         package.map_or(VerifierStatus::NotReady, VerifierStatus::Ready)
     }
 
-    /// Whether a verifier answers.
-    pub(crate) async fn reaches(&self, verifier: &VerifierId) -> bool {
-        self.fetch_status(verifier).await != VerifierStatus::Silent
+    /// Whether a party answers a probe, or has answered in a ballot meanwhile. An overloaded party is slow for every
+    /// leader, so it must not make the lead go round.
+    pub(crate) async fn reaches(&self, party: &Party) -> bool {
+        let Some(link) = self.probes.get(party) else {
+            return false;
+        };
+        let answers_probe = match party {
+            Party::Sentinel => pins::meet(link, None, READ_DEADLINE).await.is_ok(),
+            Party::Verifier(_) => {
+                let mut client =
+                    VerifierClient::with_interceptor(link.channel(), link.interceptor());
+                let call = world::timeout(READ_DEADLINE, client.key(v1::KeyRequest {})).await;
+                matches!(call, Ok(Ok(_)))
+            }
+        };
+        let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        answers_probe
+            || answered
+                .get(party)
+                .is_some_and(|at| at.elapsed() < READ_DEADLINE)
     }
 
-    /// Whether the sentinel answers.
-    pub(crate) async fn reaches_sentinel(&self) -> bool {
-        match self.sentinel_link() {
-            Some(link) => pins::meet(link, None, READ_DEADLINE).await.is_ok(),
-            None => false,
-        }
+    fn note_answer(&self, party: Party) {
+        let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        answered.insert(party, Monotonic::now());
     }
 
     /// Makes one call to a verifier.
@@ -185,7 +219,10 @@ impl PartyClients {
             }
         };
         match world::timeout(VOTER_DEADLINE, call).await {
-            Ok(Ok(answer)) => response(answer.into_inner()),
+            Ok(Ok(answer)) => {
+                self.note_answer(Party::Verifier(verifier.clone()));
+                response(answer.into_inner())
+            }
             Ok(Err(status)) => {
                 tracing::debug!(%verifier, %status, "no answer from a verifier");
                 Response::Silent
@@ -320,7 +357,10 @@ impl PartyClients {
         };
         let call = world::timeout(SENTINEL_DEADLINE, client.evaluate(request)).await;
         match call.ok()? {
-            Ok(answer) => Envelope::from_canonical(&answer.into_inner().verdict_envelope).ok(),
+            Ok(answer) => {
+                self.note_answer(Party::Sentinel);
+                Envelope::from_canonical(&answer.into_inner().verdict_envelope).ok()
+            }
             Err(status) => {
                 tracing::debug!(%status, "no answer from the sentinel");
                 None
