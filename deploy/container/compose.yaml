@@ -9,6 +9,8 @@
 #
 #   docker compose run --rm --no-deps -v "$PWD/bundle:/bundle:ro" n1 install /bundle --listen 0.0.0.0
 #   docker compose up -d
+#
+# Verifiers cannot fetch with ssh here, because the image has no account for OWNER.
 x-seat: &seat
   image: redlatch
   user: ${OWNER:?export OWNER first, as the top of this file says}

@@ -1,6 +1,14 @@
-# One seat of an organism: a node, a verifier, the sentinel or the actuator. Apply it once for each seat:
+# One seat of an organism: a node, a verifier, the sentinel or the actuator.
 #
-#   sed 's/ROLE/node/; s/SEAT/n1/; s/ZONE/zone-a/' seat.yaml | kubectl apply -f -
+# Build the image (deploy/container/Containerfile), and push it to a registry that the cluster can read. Give each build
+# a new tag, because a machine pulls each tag only once:
+#
+#   image="$REGISTRY/redlatch:$(git rev-parse --short HEAD)"
+#   docker tag redlatch "$image" && docker push "$image"
+#
+# Apply this file once for each seat:
+#
+#   sed "s|IMAGE|$image|; s/ROLE/node/; s/SEAT/n1/; s/ZONE/zone-a/" seat.yaml | kubectl apply -f -
 #
 # Use the container image for `redlatch enrol` and `redlatch install`, with the folder n1 mounted as /etc/redlatch.
 #   enrol      with --address n1.NAMESPACE.svc, and with the zone as its --domain
@@ -10,8 +18,13 @@
 #   kubectl create configmap n1 --from-file=n1 --from-file=n1/tls/tls.pem --from-file=n1/tls/ca.pem
 #   kubectl create secret generic n1 --from-file=n1/keys --from-file=n1/tls/tls.key
 #
-# An administrator of the cluster can read these keys and stop these processes. So sentinel and actuator belong in other
-# clusters, or on hosts of their own (docs/operate/layouts.md).
+# A verifier that fetches with ssh also needs a read-only key, and the host key of the git server:
+#
+#   kubectl create secret generic v1-ssh --from-file=id_ed25519 --from-file=known_hosts
+#
+# These manifests connect seats within one namespace of one cluster only. An administrator of the cluster can read the
+# keys and stop the processes, so sentinel and actuator belong outside. That needs other addresses and more rules:
+# docs/operate/deployment.md#seats-outside-the-cluster
 apiVersion: v1
 kind: Service
 metadata:
@@ -34,6 +47,8 @@ metadata:
 spec:
   # Never more than one: two processes with the same keys would contradict each other.
   replicas: 1
+  # With the default policy, a corrected manifest does not replace a pod that never became ready.
+  podManagementPolicy: Parallel
   serviceName: SEAT
   selector:
     matchLabels:
@@ -70,7 +85,15 @@ spec:
           type: RuntimeDefault
       containers:
         - name: redlatch
-          image: redlatch
+          image: IMAGE
+          imagePullPolicy: IfNotPresent
+          # Kubernetes first evicts pods that use more than they request. For a verifier, add the memory of git and of
+          # other evaluators (`memory_bytes_max`). There are no limits, because a limit could delay or prevent a stop.
+          resources:
+            requests:
+              cpu: 500m
+              memory: 512Mi
+              ephemeral-storage: 256Mi
           env:
             - name: CREDENTIALS_DIRECTORY
               value: /run/credentials
@@ -98,6 +121,9 @@ spec:
               readOnly: true
             - name: data
               mountPath: /var/lib/redlatch
+            - name: ssh
+              mountPath: /var/lib/redlatch/.ssh
+              readOnly: true
             - name: temporary
               mountPath: /tmp
       volumes:
@@ -116,6 +142,11 @@ spec:
         - name: keys
           secret:
             secretName: SEAT
+            defaultMode: 0400
+        - name: ssh
+          secret:
+            secretName: SEAT-ssh
+            optional: true
             defaultMode: 0400
         - name: temporary
           emptyDir: {}

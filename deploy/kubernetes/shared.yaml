@@ -1,8 +1,10 @@
 # What all seats of a namespace share: who may call them, and how many may be away during maintenance. Apply it before
 # the first seat.
 #
-# Callers without a seat are pods with the label `role`: agent, gate, operator, person or runner. Add an `ipBlock` for
-# callers outside the cluster.
+# Callers without a seat are pods with the label `role`: agent, gate, operator, person or runner.
+#
+# These rules match pods of this namespace only. For a party outside the cluster, add an `ipBlock` to the ingress and
+# egress rules that name its role: docs/operate/deployment.md#seats-outside-the-cluster
 
 # Nodes: 7400 for nodes, 7401 for all other enrolled callers.
 apiVersion: networking.k8s.io/v1

@@ -6,6 +6,9 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Output};
 
 use serde_json::Value;
 
@@ -127,5 +130,134 @@ fn the_trial_has_nine_seats_with_folders_of_their_own() {
             format!("./organism/{name}/data:/var/lib/redlatch"),
         ];
         assert_eq!(service["volumes"], serde_json::json!(folders), "{name}");
+    }
+}
+
+/// Returns the `spec` of a seat's StatefulSet.
+fn stateful_set() -> Value {
+    let documents = yaml::documents(&text("deploy/kubernetes/seat.yaml")).expect("YAML");
+    let found = documents.iter().find(|it| it["kind"] == "StatefulSet");
+    found.expect("a StatefulSet")["spec"].clone()
+}
+
+/// Returns the item of a list whose `member` has this value.
+fn item<'a>(list: &'a Value, member: &str, value: &str) -> &'a Value {
+    let mut items = list.as_array().expect("a list").iter();
+    let found = items.find(|it| it[member] == value);
+    found.unwrap_or_else(|| panic!("no item has {member}: {value}"))
+}
+
+#[test]
+fn a_seat_runs_the_image_that_the_operator_pushed() {
+    let set = stateful_set();
+    let container = &set["template"]["spec"]["containers"][0];
+    assert_eq!(container["image"], "IMAGE");
+    assert_eq!(container["imagePullPolicy"], "IfNotPresent");
+    let manifest = text("deploy/kubernetes/seat.yaml");
+    assert!(manifest.contains("docker push \"$image\""));
+    assert!(manifest.contains("s|IMAGE|$image|"));
+}
+
+#[test]
+fn a_seat_requests_processor_and_memory() {
+    let set = stateful_set();
+    let requests = &set["template"]["spec"]["containers"][0]["resources"]["requests"];
+    assert!(requests["cpu"].is_string());
+    assert!(requests["memory"].is_string());
+}
+
+#[test]
+fn a_corrected_manifest_replaces_a_pod_that_is_not_ready() {
+    assert_eq!(stateful_set()["podManagementPolicy"], "Parallel");
+}
+
+#[test]
+fn both_manifests_link_to_the_steps_for_seats_outside_the_cluster() {
+    let steps = "docs/operate/deployment.md#seats-outside-the-cluster";
+    for name in ["seat", "shared"] {
+        let manifest = text(&format!("deploy/kubernetes/{name}.yaml"));
+        assert!(manifest.contains(steps), "{name}");
+    }
+}
+
+/// Returns the word after an option in a command.
+fn option<'a>(command: &'a str, name: &str) -> &'a str {
+    let mut words = command.split_whitespace().skip_while(|it| *it != name);
+    words.nth(1).expect("the command has the option")
+}
+
+#[test]
+fn a_verifier_in_a_pod_has_ssh_an_account_and_its_key() {
+    let image = text("deploy/container/Containerfile");
+    let last_stage = image.rsplit("\nFROM ").next().expect("a stage");
+    assert!(last_stage.contains(" openssh-client "));
+    let (_, account) = last_stage.split_once("useradd ").expect("an account");
+    let set = stateful_set();
+    let pod = &set["template"]["spec"];
+    let user = &pod["securityContext"]["runAsUser"];
+    assert_eq!(user.as_str(), Some(option(account, "--uid")));
+    let folder = format!("{}/.ssh", option(account, "--home-dir"));
+    let mount = item(&pod["containers"][0]["volumeMounts"], "mountPath", &folder);
+    let name = mount["name"].as_str().expect("a name");
+    let secret = &item(&pod["volumes"], "name", name)["secret"];
+    assert_eq!(secret["secretName"], "SEAT-ssh");
+    assert_eq!(secret["optional"], "true");
+}
+
+#[test]
+fn a_verifier_beside_a_node_sees_its_own_folder_as_its_home() {
+    let accounts = text("deploy/systemd/redlatch.sysusers");
+    let mut lines = accounts.lines();
+    let account = lines.find(|it| it.starts_with("u redlatch-verifier "));
+    let mut fields = account.expect("an account").split_whitespace();
+    let home = fields.nth_back(1).expect("a home folder");
+    let unit = text("deploy/systemd/beside-a-node.conf");
+    let (_, rest) = unit.rsplit_once("\nStateDirectory=").expect("a folder");
+    let state = rest.lines().next().expect("a name");
+    let mount = format!("BindReadOnlyPaths=/var/lib/{state}:{home}");
+    assert!(unit.lines().any(|it| it == mount), "{mount} is missing");
+}
+
+/// Replaces `redlatch doctor --folder DIR`. Prints the configuration and the genesis in the folder,
+/// and reports a finding by its exit code.
+const FAKE_DOCTOR: &str = "redlatch() { cat \"$3\"/*.toml \"$3/genesis.cbor\"; return 1; }\n";
+
+/// Runs `seat doctor` as in a pod, with `folder` in place of `/etc/redlatch`.
+fn seat_doctor(folder: &Path) -> Output {
+    let temporary = tempfile::tempdir().expect("a folder");
+    let folder = folder.to_str().expect("UTF-8");
+    let script = text("deploy/container/seat").replace("/etc/redlatch", folder);
+    let script = format!("{FAKE_DOCTOR}{script}");
+    let output = Command::new("bash")
+        .args(["-c", script.as_str(), "seat", "doctor"])
+        .env("CREDENTIALS_DIRECTORY", "/run/credentials")
+        .env("TMPDIR", temporary.path())
+        .output()
+        .expect("bash starts");
+    let leftovers = fs::read_dir(temporary.path()).expect("readable");
+    assert_eq!(leftovers.count(), 0);
+    output
+}
+
+#[test]
+fn seat_doctor_checks_the_keys_that_the_pod_has() {
+    for role in ROLES {
+        let sample = text(&format!("deploy/config/{role}.toml"));
+        // `redlatch install` writes relative paths.
+        let installed = sample.replace("\"/etc/redlatch/", "\"./");
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join(format!("{role}.toml"));
+        fs::write(&path, &installed).expect("writable");
+        fs::write(folder.path().join("genesis.cbor"), "genesis").expect("writable");
+
+        let output = seat_doctor(folder.path());
+        let expected = installed
+            .replace("\"./keys/", "\"/run/credentials/")
+            .replace("\"./tls/tls.key", "\"/run/credentials/tls.key");
+        assert_ne!(expected, installed, "{role}");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(printed, format!("{expected}genesis"), "{output:?}");
+        assert_eq!(output.status.code(), Some(1), "{role}");
+        assert_eq!(fs::read_to_string(&path).expect("readable"), installed);
     }
 }
