@@ -1,7 +1,10 @@
 //! Founds a production organism as docs/operate/founding.md says: nine hosts with a network and files of
 //! their own, the machines of six people and programs, and a machine without a network for the root.
 //!
-//! Everything is typed as on the page, and the page is compared with it at the end.
+//! Everything is typed as on the page, and the page is compared with it at the end. Then the organism lives through its
+//! [`second_month`].
+
+mod second_month;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +65,11 @@ struct Story {
 
 impl Story {
     fn begin() -> Story {
-        let network = Network::of(&HOSTS.map(|(_, name, _)| name));
+        let names = HOSTS
+            .iter()
+            .map(|(_, name, _)| *name)
+            .chain(second_month::HOSTS);
+        let network = Network::of(&names.collect::<Vec<_>>());
         let hosts = HOSTS.map(|(_, name, _)| (name, Link::Host));
         let people = PEOPLE.map(|(_, name)| (name, Link::People));
         let others = [(GIT, Link::People), (VAULT, Link::None)];
@@ -95,6 +102,14 @@ impl Story {
         let home = self.machines[who].home().display().to_string();
         let shown = shown.replace(&home, "~");
         self.typed.borrow_mut().add(command, shown);
+    }
+
+    /// Compares a page with the commands that were typed since the last page.
+    fn assert_typed(&self, page: &str) {
+        let text = std::fs::read_to_string(repository().join(page)).expect("readable");
+        if let Some(difference) = self.typed.take().difference_to(&text) {
+            panic!("{page}: {difference}");
+        }
     }
 
     /// Asks the organism something, as the operator.
@@ -179,10 +194,7 @@ impl Story {
         let sign =
             "redlatch found sign founding.toml --root /media/a --root /media/b --out acme.bundle";
         let signed = self.answers(VAULT, sign, "--yes");
-        let mut lines = signed.lines();
-        let groups = lines.find_map(|line| line.strip_prefix("fingerprint"));
-        let groups = groups.expect("a fingerprint").split_whitespace();
-        format!("--fingerprint {}", groups.collect::<String>())
+        fingerprint_option(&signed)
     }
 
     fn install(&self, fingerprint: &str) {
@@ -231,6 +243,12 @@ impl Story {
     /// Anna reads the next proposal that waits for her, and approves it.
     #[track_caller]
     fn anna_approves(&self, page: &Page<'_>) {
+        self.anna_approves_if(page, "");
+    }
+
+    /// The same, if its page shows this text.
+    #[track_caller]
+    fn anna_approves_if(&self, page: &Page<'_>, text: &str) {
         page.open(CONSOLE);
         let approved = json!(*self.approved.borrow());
         let next = format!(
@@ -241,6 +259,7 @@ impl Story {
         let intent = page.evaluate(&next);
         let intent = intent.as_str().expect("a digest");
         page.open(&format!("{CONSOLE}/intents/{intent}"));
+        page.wait_for_text("body", text);
         page.click("#approve");
         page.wait_for_text("#outcome", "approved: 1 of 1 persons");
         self.approved.borrow_mut().push(intent.to_owned());
@@ -380,11 +399,24 @@ impl Story {
     }
 }
 
+/// The last fingerprint that a command shows.
+fn fingerprint(shown: &str) -> &str {
+    let found = shown
+        .lines()
+        .rev()
+        .find_map(|line| line.strip_prefix("fingerprint"));
+    found.expect("a fingerprint").trim()
+}
+
+fn fingerprint_option(shown: &str) -> String {
+    format!("--fingerprint '{}'", fingerprint(shown))
+}
+
 /// Commits one new file in the agent's work tree.
 fn commit(robin: &Machine, name: &str) -> String {
     let who = "-c user.name=robin -c user.email=robin@example.com";
     robin.done(&format!(
-        "git init -q -b main work && cd work && echo {name} > {name} \
+        "git init -q -b main work && cd work && git config remote.origin.url {BARE} && echo {name} > {name} \
          && printf 'test:\\n\\t@echo tested\\n' > Makefile && git add . \
          && git {who} commit -q -m 'add {name}' && git rev-parse HEAD"
     ))
@@ -449,7 +481,7 @@ fn assert_no_key_travelled(folder: &Path) {
 }
 
 #[test]
-fn founds_an_organism_on_hosts_of_their_own() {
+fn founds_an_organism_on_hosts_of_their_own_and_lives_through_its_second_month() {
     let mut story = Story::begin();
     let browser = story.network.browser();
     let page = browser.page();
@@ -458,6 +490,11 @@ fn founds_an_organism_on_hosts_of_their_own() {
     story.create_passkeys(&page, "ben");
     let fingerprint = story.plan_and_sign();
     story.install(&fingerprint);
+    // Anna's console will take the port of this page.
+    story
+        .machines
+        .insert("cleo", story.network.machine("cleo", Link::People));
+    story.create_passkeys(&page, "cleo");
     story.start_processes();
     story.begin_journal();
 
@@ -475,9 +512,7 @@ fn founds_an_organism_on_hosts_of_their_own() {
     story.verify_receipt(&intent);
 
     assert_no_key_travelled(story.network.folder());
-    let text =
-        std::fs::read_to_string(repository().join("docs/operate/founding.md")).expect("readable");
-    if let Some(difference) = story.typed.borrow().difference_to(&text) {
-        panic!("docs/operate/founding.md: {difference}");
-    }
+    story.assert_typed("docs/operate/founding.md");
+
+    story.live_through_the_second_month(&page);
 }

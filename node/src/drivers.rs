@@ -30,6 +30,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::records::AbortReason;
 use redlatch_types::{Canonical, Digest, TransactionId};
 
+use crate::admissions;
 use crate::context::NodeContext;
 use crate::view;
 
@@ -61,6 +62,8 @@ pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Runn
     running.spawn(depose_faulty_leader(Arc::clone(context)));
     running.spawn(request_ticks(Arc::clone(context)));
     running.spawn(abort_void_transactions(Arc::clone(context)));
+    running.spawn(admissions::follow(Arc::clone(context)));
+    running.spawn(admissions::complete_joinings(Arc::clone(context)));
 }
 
 /// Tells the cosigner whether to withhold cosignatures, and updates that whenever the state or the

@@ -50,7 +50,9 @@ impl NodeFiles {
         let roster = &signed.record().roster;
         let has_other_keys = roster.node(node_id).is_some_and(|node| !keys.are_of(node));
         // A node with other keys cannot start from the genesis. No missing address may hide that.
-        let is_first_start = is_new(&config.data) && !has_other_keys;
+        // A node that joins or returns later learns from the others which nodes have left.
+        let is_founder = config.number == 0 && !config.rejoin;
+        let is_first_start = is_new(&config.data) && !has_other_keys && is_founder;
         check_peers(node_id, roster, &config.peers, is_first_start).map_err(StartError::from)?;
         let parties = config.verifiers.values();
         let parties = parties.chain(Some(&config.sentinel).filter(|it| !it.is_empty()));
@@ -132,6 +134,8 @@ mod tests {
             log_key: key,
             cosigner_key: key,
             record_key: key,
+            admission_optional: None,
+            joining_optional: None,
         };
         let party = PinnedParty {
             name: Name::new("party").expect("a name"),

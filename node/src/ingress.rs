@@ -87,7 +87,7 @@ mod tests {
 
     /// One row per kind, one column per role in the order of `Role::ALL`:
     /// node, verifier, sentinel, actuator, client, gate, operator, runner.
-    const EXPECTED: [(CommandKind, &str); 32] = [
+    const EXPECTED: [(CommandKind, &str); 33] = [
         (CommandKind::Bootstrap, "........"),
         (CommandKind::Tick, "........"),
         (CommandKind::ActivateQuorumKey, ".x......"),
@@ -120,6 +120,7 @@ mod tests {
         (CommandKind::Mission, "....x.x."),
         (CommandKind::VerifyMission, ".......x"),
         (CommandKind::AnswerMission, "....x.x."),
+        (CommandKind::AdvanceRoster, "........"),
     ];
 
     #[test]
@@ -132,7 +133,7 @@ mod tests {
                 cells += 1;
             }
         }
-        assert_eq!(cells, 32 * 8);
+        assert_eq!(cells, 33 * 8);
     }
 
     #[test]

@@ -22,6 +22,7 @@
 
 #![forbid(unsafe_code)]
 
+mod admissions;
 mod answer;
 pub mod clock;
 

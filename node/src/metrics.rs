@@ -44,6 +44,7 @@ const STORE_USED: GaugeName = GaugeName::new("redlatch_store_used_bytes");
 const STORE_LIMIT: GaugeName = GaugeName::new("redlatch_store_limit_bytes");
 const MOVED: GaugeName = GaugeName::new("redlatch_journal_moved_leaves");
 const ARCHIVE: GaugeName = GaugeName::new("redlatch_archive_is_usable");
+const GRANTS: GaugeName = GaugeName::new("redlatch_grants_running_out_count");
 
 /// The node's metrics. Clones share them.
 #[derive(Clone)]
@@ -61,6 +62,7 @@ pub(crate) struct NodeMetrics {
     waiting: [Gauge; 3],
     stops: [Gauge; 6],
     disk: [Gauge; 4],
+    grants_running_out: Gauge,
     /// How often this node has stopped answering its leader: because of a RED that the leader does
     /// not latch, and because of state time that stands still.
     grievances: [Counter; 2],
@@ -95,6 +97,8 @@ pub(crate) struct StateValues {
     pub(crate) proof_age_ms: u64,
     /// Space of the store.
     pub(crate) disk: DiskSpace,
+    /// Number of grants whose budget or time is nearly or fully used up.
+    pub(crate) grants_running_out: usize,
 }
 
 impl NodeMetrics {
@@ -130,6 +134,7 @@ impl NodeMetrics {
                 &[],
             ),
             decision_seconds: [decision("decided"), decision("abstained")],
+            grants_running_out: gauge(GRANTS, "Grants that need a renewal."),
             journal: [
                 gauge(APPENDED, "Index of the last entry in the log."),
                 gauge(APPLIED, "Index of the last applied entry."),
@@ -221,6 +226,7 @@ impl NodeMetrics {
         has_leader.set(i64::from(metrics.leader.is_some()));
         is_voter.set(i64::from(metrics.standing.counts()));
         unaddressed.set(metrics.unreachable.len());
+        self.grants_running_out.set(values.grants_running_out);
         let [red, safety, client] = &self.waiting;
         red.set(metrics.queues.red);
         safety.set(metrics.queues.safety);

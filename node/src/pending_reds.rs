@@ -171,7 +171,11 @@ fn would_freeze(authority: &Authority, entry: Option<&SentinelRedOutboxV1>) -> M
     let source = entry
         .source_intent_digest_optional
         .and_then(|digest| authority.intents.get(&digest));
-    mandate(&entry.red_verdict, source.map(|live| &live.intent))
+    let level = authority
+        .governance
+        .as_ref()
+        .map_or(0, |it| it.feature_level);
+    mandate(&entry.red_verdict, source.map(|live| &live.intent)).at_level(level)
 }
 
 /// Whether the applied journal has latched the RED. REDs form a numbered chain, the sentinel's

@@ -30,6 +30,7 @@ use redlatch_types::records::GenesisV1;
 use redlatch_types::{Digest, Envelope, Name, NodeId};
 use tokio::sync::Semaphore;
 
+use crate::admissions;
 use crate::clock::ClockFitness;
 use crate::context::CLIENT_CHECKS_MAX;
 use crate::coordinator::{self, PartyAddresses, PartyClients, Progress};
@@ -172,6 +173,7 @@ impl<E: Engine> NodeProcess<E> {
             feature_level,
         });
         disk::start(&context, &mut running);
+        admissions::learn(&context, None);
         let routes = Routes::new()
             .service(AuthorityService::server(Arc::clone(&context)))
             .service(FoundingService::server(Arc::clone(&beginning)));
@@ -202,6 +204,7 @@ impl<E: Engine> NodeProcess<E> {
         let parties = PartyClients::new(dialer, &self.context.genesis_roster, addresses)?;
         let parties = Arc::new(parties);
         if self.context.parties.set(Arc::clone(&parties)).is_ok() {
+            admissions::learn(&self.context, None);
             let context = || Arc::clone(&self.context);
             let running = &mut self.running;
             running.spawn(witnesses::request_cosignatures(
@@ -235,12 +238,17 @@ impl<E: Engine> NodeProcess<E> {
         self.clients_address
     }
 
-    /// Runs until `stop` resolves. Then open calls finish, Raft stops, and the store closes.
+    /// Runs until `stop` resolves. Then a leader hands over, open calls finish, Raft stops, and the
+    /// store closes.
     ///
     /// # Errors
     /// [`StartFailure::Fatal`] at once if the node must stop. [`StartFailure::Transport`] if a
     /// server ends by itself.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), StartFailure> {
+        let stop = async {
+            stop.await;
+            self.context.raft.hand_over_before_stop().await;
+        };
         self.running.run(self.context.raft.fatal(), stop).await?;
         self.context.raft.shutdown().await;
         Ok(())
@@ -342,6 +350,7 @@ async fn report<E: Engine>(
                 proof_age_ms: view::stop_path_age_ms(authority, context.clock.now_ms())
                     .unwrap_or(0),
                 disk: context.disk.space(),
+                grants_running_out: view::grants_running_out(authority),
             };
             (governance.is_some(), values)
         });

@@ -5,9 +5,11 @@
 //!   reads    read point: the state is not stale ─▶ applied state ─▶ answer; a status is signed
 //! ```
 //!
-//! Every caller with a certificate of the organism may read.
+//! Every caller with a certificate of the organism or an admission may read, until it is revoked.
 
+mod access;
 mod cluster;
+mod earlier;
 mod governance;
 mod intents;
 mod journal;
@@ -19,9 +21,9 @@ mod support;
 
 use std::sync::Arc;
 
-use redlatch_link::server_type;
 use redlatch_link::transport;
 use redlatch_link::world::Monotonic;
+use redlatch_link::{PeerIdentity, server_type};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::{Authority, AuthorityServer};
@@ -30,6 +32,7 @@ use redlatch_types::Digest;
 use tonic::{Request, Response, Status};
 
 pub(crate) use crate::context::NodeContext;
+use access::Access;
 pub(crate) use cluster::StateDigestCache;
 
 /// The service.
@@ -42,6 +45,17 @@ impl<E: Engine> AuthorityService<E> {
     ) -> server_type!(AuthorityServer<AuthorityService<E>>) {
         AuthorityServer::new(AuthorityService(context))
     }
+
+    /// The caller, if it may make a call with this access.
+    fn caller<T>(&self, request: &Request<T>, access: Access) -> Result<PeerIdentity, Status> {
+        let caller = transport::caller(request)?;
+        if !caller.role.is_fixed() {
+            self.0
+                .raft
+                .read(|state| access::check(&state.authority, &caller, access))?;
+        }
+        Ok(caller)
+    }
 }
 
 #[tonic::async_trait]
@@ -52,7 +66,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::SubmitResponse>, Status> {
-        let caller = transport::caller(&request)?;
+        let caller = self.caller(&request, Access::AnyGate)?;
         let begun = Monotonic::now();
         let answer = submit::submit(&self.0, caller.role, request.into_inner()).await;
         self.0.metrics.submitted(&answer, begun.elapsed());
@@ -63,7 +77,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::OutcomeRequest>,
     ) -> Result<Response<v1::OutcomeResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Enrolled)?;
         let answer = read::outcome(&self.0, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
@@ -72,7 +86,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Finishing)?;
         let answer = read::status(&self.0, &request.into_inner()).await?;
         Ok(Response::new(answer))
     }
@@ -81,7 +95,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::ReceiptRequest>,
     ) -> Result<Response<v1::ReceiptResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Finishing)?;
         let answer = read::receipt(&self.0, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
@@ -90,7 +104,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::LeafRequest>,
     ) -> Result<Response<v1::JournalLeaf>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Finishing)?;
         let answer = read::leaf(&self.0, request.into_inner())?;
         Ok(Response::new(answer))
     }
@@ -99,8 +113,8 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::JournalRequest>,
     ) -> Result<Response<Self::JournalStream>, Status> {
-        transport::caller(&request)?;
-        let stream = journal::leaves(&self.0, request.get_ref());
+        let caller = self.caller(&request, Access::Enrolled)?;
+        let stream = journal::leaves(&self.0, caller, request.get_ref());
         Ok(Response::new(stream))
     }
 
@@ -108,7 +122,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::ResourceRequest>,
     ) -> Result<Response<v1::ResourceResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Finishing)?;
         let answer = read::resource(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
@@ -117,7 +131,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::ProgressRequest>,
     ) -> Result<Response<v1::ProgressResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Enrolled)?;
         let answer = progress::progress(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
@@ -126,7 +140,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::IntentsRequest>,
     ) -> Result<Response<v1::IntentsResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Enrolled)?;
         let answer = intents::intents(&self.0)?;
         Ok(Response::new(answer))
     }
@@ -135,7 +149,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::MissionsRequest>,
     ) -> Result<Response<v1::MissionsResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Enrolled)?;
         let answer = missions::missions(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
@@ -144,7 +158,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::SupportRequest>,
     ) -> Result<Response<v1::SupportResponse>, Status> {
-        let caller = transport::caller(&request)?;
+        let caller = self.caller(&request, Access::Enrolled)?;
         let answer = support::support(&self.0, caller.role, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
@@ -153,8 +167,8 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::GovernanceRequest>,
     ) -> Result<Response<v1::GovernanceResponse>, Status> {
-        transport::caller(&request)?;
-        let answer = governance::governance(&self.0).await?;
+        let caller = self.caller(&request, Access::AnyGate)?;
+        let answer = governance::governance(&self.0, &caller).await?;
         Ok(Response::new(answer))
     }
 
@@ -162,7 +176,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::RostersRequest>,
     ) -> Result<Response<v1::RostersResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::AnyGate)?;
         let answer = read::rosters(&self.0, request.get_ref())?;
         Ok(Response::new(answer))
     }
@@ -171,7 +185,10 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::RollbacksRequest>,
     ) -> Result<Response<v1::RollbacksResponse>, Status> {
-        transport::caller(&request)?;
+        let caller = self.caller(&request, Access::AnyGate)?;
+        if caller.name != request.get_ref().executor {
+            self.caller(&request, Access::Enrolled)?;
+        }
         let answer = read::rollbacks(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
@@ -180,7 +197,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::FeatureRequest>,
     ) -> Result<Response<v1::FeatureResponse>, Status> {
-        let caller = transport::caller(&request)?;
+        let caller = self.caller(&request, Access::Enrolled)?;
         let answer = governance::feature(&self.0, caller.role)?;
         Ok(Response::new(answer))
     }
@@ -189,7 +206,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::ClusterRequest>,
     ) -> Result<Response<v1::ClusterResponse>, Status> {
-        transport::caller(&request)?;
+        self.caller(&request, Access::Enrolled)?;
         let answer = cluster::cluster(&self.0, request.into_inner()).await;
         Ok(Response::new(answer))
     }

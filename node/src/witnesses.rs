@@ -172,12 +172,10 @@ async fn collect_cosignatures<E: Engine>(
     head: &CosignedHead,
 ) -> bool {
     let requests = parties.voters().map(|witness| {
-        let from = sizes.get(witness).copied().unwrap_or(0);
+        let from = sizes.get(&witness).copied().unwrap_or(0);
         async move {
-            (
-                witness,
-                cosignature(context, parties, (witness, from), head).await,
-            )
+            let answer = cosignature(context, parties, (&witness, from), head).await;
+            (witness, answer)
         }
     });
     let mut requests: FuturesUnordered<_> = requests.collect();
@@ -190,7 +188,7 @@ async fn collect_cosignatures<E: Engine>(
     .await
     {
         let Some((size, line)) = answer else { continue };
-        sizes.insert(witness.clone(), size);
+        sizes.insert(witness, size);
         lines.extend(line);
         if lines.len() >= WITNESS_THRESHOLD_MIN {
             let note = cosigner.with_witnesses(head, &lines);
@@ -200,7 +198,7 @@ async fn collect_cosignatures<E: Engine>(
                 // The slowest witness has the head too. A proof from an earlier one would cost it a
                 // second request.
                 for witness in parties.voters() {
-                    let size = sizes.entry(witness.clone()).or_default();
+                    let size = sizes.entry(witness).or_default();
                     *size = head.size.max(*size);
                 }
                 return true;

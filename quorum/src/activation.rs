@@ -35,7 +35,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::store::Store;
 use redlatch_types::event::Event;
-use redlatch_types::records::{AutonomyGrantV1, ClientIdentityV1};
+use redlatch_types::records::{AutonomyGrantV1, ClientIdentityV1, RepositoryV1};
 use redlatch_types::{Digest, HumanKeyId};
 
 use crate::alarm::{Alarm, FatalCause};
@@ -195,8 +195,8 @@ impl<S: Store> Activation<S> {
         is_complete
     }
 
-    /// Stores grants, subjects and revoked keys. This must happen before the position is stored, or a crash could lose
-    /// them.
+    /// Stores grants, subjects, repositories and revoked keys. This must happen before the position is stored, or a
+    /// crash could lose them.
     async fn save_proven_records(&self, batch: &Batch) -> Result<(), FatalCause> {
         let proven = batch.news.iter().filter_map(|(_, news)| match news {
             FollowedEvent::Proven(proven) => Some(proven.event()),
@@ -204,14 +204,16 @@ impl<S: Store> Activation<S> {
         });
         let grants: Vec<_> = proven.clone().filter_map(grant).cloned().collect();
         let keys: Vec<_> = proven.clone().filter_map(revoked_key).collect();
+        let repositories: Vec<_> = proven.clone().filter_map(repository).cloned().collect();
         let subjects: Vec<_> = proven.filter_map(subject).cloned().collect();
-        if grants.is_empty() && subjects.is_empty() && keys.is_empty() {
+        if grants.is_empty() && subjects.is_empty() && keys.is_empty() && repositories.is_empty() {
             return Ok(());
         }
         let store = self.store.clone();
         let keep = world::blocking(move || {
             ballot_history::save_grants(&store, &grants)?;
             ballot_history::save_revoked_keys(&store, &keys)?;
+            ballot_history::save_repositories(&store, &repositories)?;
             ballot_history::save_subjects(&store, &subjects)
         });
         keep.await
@@ -239,11 +241,11 @@ impl<S: Store> Activation<S> {
     }
 
     /// Selects further events: grants (intents refer to them by id), subjects (their keys can end), revoked approval
-    /// keys, new histories, and boots of this verifier.
+    /// keys, repositories, new histories, and boots of this verifier.
     fn wanted(&self, event: &Event) -> Wanted {
         let is_stored =
             grant(event).is_some() || subject(event).is_some() || revoked_key(event).is_some();
-        if is_stored || event.recovery().is_some() {
+        if is_stored || repository(event).is_some() || event.recovery().is_some() {
             return Wanted::Proof;
         }
         self.boot_counter.wanted(event)
@@ -317,6 +319,13 @@ fn grant(event: &Event) -> Option<&AutonomyGrantV1> {
 fn subject(event: &Event) -> Option<&ClientIdentityV1> {
     match event {
         Event::SubjectChanged(subject) => Some(subject),
+        _ => None,
+    }
+}
+
+fn repository(event: &Event) -> Option<&RepositoryV1> {
+    match event {
+        Event::RepositoryAdded(repository) => Some(repository),
         _ => None,
     }
 }

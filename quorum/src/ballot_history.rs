@@ -14,8 +14,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redlatch_ballot::FrozenIntent;
 use redlatch_service::store::{Pair, Reader, Store, StoreError, Table, Writer};
-use redlatch_types::records::{AutonomyGrantV1, ClientIdentityV1, VoteVerdict};
-use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, PublicKey, SubjectId};
+use redlatch_types::records::{
+    ActorKind, AutonomyGrantV1, ClientIdentityV1, RepositoryV1, VoteVerdict,
+};
+use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, Name, PublicKey, SubjectId};
 
 use crate::evaluate::{BallotCount, BallotHistory, Case};
 use crate::store::{self, StorageError, row};
@@ -25,6 +27,7 @@ const SUBJECTS: Table = Table("subjects");
 const ENDED: Table = Table("ended");
 const REVOKED_KEYS: Table = Table("revoked-keys");
 const PAST: Table = Table("past");
+const REPOSITORIES: Table = Table("repositories");
 /// Most ended keys that are read. It exceeds the number of subjects that an organism revokes.
 const ENDED_MAX: usize = 65_536;
 
@@ -103,14 +106,40 @@ fn read_case<S: Store>(
         let grant = grant
             .map(|id| row(view, GRANTS, &id.0.0, "grant"))
             .transpose()?;
+        let land = frozen.intent().payload.land();
+        let repository = land.map(|it| &it.resource.repository);
+        let url =
+            repository.map(|it| row(view, REPOSITORIES, it.as_str().as_bytes(), "repository"));
+        let runners = repository.map(|it| admitted_runners(view, it));
         Ok(Case {
             grant: grant.flatten(),
+            repository_url: url.transpose()?.flatten(),
+            admitted_runners: runners.transpose()?.unwrap_or_default(),
             ended_keys: ended_keys(view)?,
             past: count_history(view, &frozen, known)?,
             frozen,
             nonce,
         })
     })
+}
+
+/// Keys of the runners that persons have admitted for this repository.
+fn admitted_runners(
+    view: &dyn Reader,
+    repository: &Name,
+) -> Result<BTreeSet<PublicKey>, StorageError> {
+    let mut keys = BTreeSet::new();
+    for (_, bytes) in view.range(SUBJECTS, &[], None, ENDED_MAX)? {
+        let subject = ClientIdentityV1::from_canonical(&bytes);
+        let subject = subject.map_err(|_| StorageError::Unreadable("subject"))?;
+        if subject.actor_kind == ActorKind::Runner
+            && subject.admission_optional.is_some()
+            && subject.scopes.contains(repository)
+        {
+            keys.insert(subject.public_key);
+        }
+    }
+    Ok(keys)
 }
 
 /// Keys that were enrolled and are no longer valid.
@@ -281,6 +310,17 @@ pub(crate) fn save_grants<S: Store>(
         let mut rows = new_grants.iter();
         rows.try_for_each(|(id, grant)| view.put(GRANTS, &id.0.0, grant))
     })
+}
+
+/// Stores where the added repositories are.
+pub(crate) fn save_repositories<S: Store>(
+    store: &S,
+    added: &[RepositoryV1],
+) -> Result<(), StorageError> {
+    for RepositoryV1 { name, url } in added {
+        store.put(REPOSITORIES, name.as_str().as_bytes(), &url.to_canonical())?;
+    }
+    Ok(())
 }
 
 /// Stores subjects in journal order. Ignores a record that is older than the stored one.

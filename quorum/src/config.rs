@@ -160,7 +160,9 @@ impl VerifierFiles {
 /// Refuses an address that the start cannot use.
 fn check_addresses(config: &VerifierConfig, roster: &RosterV1) -> Result<(), StartFailure> {
     let nodes = roster.nodes.iter().map(|it| it.name.as_str());
-    transport::check_addresses(nodes, &config.nodes, is_new(&config.data))?;
+    // An admitted verifier also has the addresses in its first roster.
+    let needs_address = is_new(&config.data) && config.tls.roster.as_os_str().is_empty();
+    transport::check_addresses(nodes, &config.nodes, needs_address)?;
     let verifiers = roster.verifiers.iter().map(|it| it.verifier_id.as_str());
     transport::check_addresses(verifiers, &config.peers, false)?;
     match config.sentinel.is_empty() {
@@ -178,7 +180,13 @@ fn unreadable_paths(config: &VerifierConfig) -> Vec<PathBuf> {
         &config.tls.key,
         &config.evaluate.http.key,
     ];
-    let files = keys.into_iter().chain([&config.data]).cloned();
+    let hosts = config.evaluate.git.hosts.iter();
+    let logins = hosts.flat_map(|host| [&host.token_file, &host.ssh_key]);
+    let files = keys
+        .into_iter()
+        .chain(logins)
+        .chain([&config.data])
+        .cloned();
     files.chain(supervisor::credentials()).collect()
 }
 

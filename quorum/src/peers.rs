@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redlatch_ballot::Terms;
-use redlatch_link::transport::{Dialer, TransportError};
+use redlatch_link::transport::{Dialer, Service, TransportError};
 use redlatch_link::world;
 use redlatch_link::{PeerIdentity, Role, client_type};
 use redlatch_proto::v1;
@@ -101,6 +101,8 @@ pub(crate) fn peers(
     own: &VerifierId,
     addresses: &BTreeMap<String, String>,
 ) -> Result<Vec<Peer>, TransportError> {
+    dialer.directory().learn_roster(terms.roster());
+    let addresses = dialer.directory().addresses(Service::Verifier, addresses);
     let others = terms.roster().verifiers.iter();
     others
         .filter(|it| it.verifier_id != *own)

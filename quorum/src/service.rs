@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::witness::{NotWitnessed, Presented};
+use redlatch_link::build_id::build_id;
 use redlatch_link::transport::{CallPermit, Limits, call_permit};
 use redlatch_link::world::Monotonic;
 use redlatch_link::{PeerIdentity, Role, server_type, transport, world};
@@ -15,7 +16,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_server::{Verifier, VerifierServer};
 use redlatch_service::store::Store;
-use redlatch_types::limits::HEAD_BYTES_MAX;
+use redlatch_types::limits::{HEAD_BYTES_MAX, LATEST_LEVEL};
 use redlatch_types::merkle::PROOF_HASHES_MAX;
 use redlatch_types::note::Note;
 use redlatch_types::records::FindingsV1;
@@ -383,6 +384,8 @@ impl<S: Store> Verifier for VerifierService<S> {
             claim: self.0.boots.own().envelope().to_canonical(),
             revoked: revoked.collect(),
             revoked_keys,
+            supported_level: LATEST_LEVEL,
+            build_id: build_id().to_owned(),
         }))
     }
 }

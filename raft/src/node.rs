@@ -532,6 +532,21 @@ impl<E: Engine> RaftNode<E> {
         }
     }
 
+    /// Gives the lead to another node, if this node leads. Call it before a planned stop.
+    pub async fn hand_over_before_stop(&self) {
+        handover::before_stop(&self.shared, &self.raft).await;
+    }
+
+    /// Whether this node leads, openraft's membership is the roster, and `node` has nearly the whole
+    /// log.
+    pub fn is_ready_with(&self, node: NodeId) -> bool {
+        let mut caught_up =
+            handover::caught_up(&self.shared, &self.raft).chain([self.shared.own_id]);
+        self.leads()
+            && self.shared.step() == Some(Step::Followed)
+            && caught_up.any(|it| it == node.0)
+    }
+
     /// Waits for a reason to end the process with an error.
     pub async fn fatal(&self) -> FatalCause {
         self.shared.alarm.raised().await

@@ -368,6 +368,11 @@ impl<S: Store> SentinelContext<S> {
         self.officers.read().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether a subject of this name is proven to be revoked.
+    pub(crate) fn is_revoked(&self, name: &str) -> bool {
+        name.parse().is_ok_and(|it| self.officers().is_revoked(&it))
+    }
+
     fn fatal(&self, error: &StoredDataError) -> RequestError {
         driver::fatal(&self.alarm, error).into()
     }
@@ -526,6 +531,9 @@ impl<S: Store> SentinelContext<S> {
                 let verifiers = verifiers.collect();
                 state.outbox.handle_roster(&nodes, verifiers, now, out);
             }
+            state
+                .judge
+                .set_repositories(trust.in_force().repositories.keys());
             state.trust = trust.clone();
             root_has_acted
         });

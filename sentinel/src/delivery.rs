@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use redlatch_link::transport::{self, Dialer, Failed, Link, NotTrusted, TransportError};
+use redlatch_link::transport::{self, Dialer, Failed, Link, NotTrusted, Service, TransportError};
 use redlatch_link::{PeerIdentity, Role, client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
@@ -172,6 +172,8 @@ fn clients(
     roster: &RosterV1,
     addresses: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<NodeId, (String, Node)>, TransportError> {
+    dialer.directory().learn_roster(roster);
+    let addresses = dialer.directory().addresses(Service::Node, addresses);
     let mut clients = BTreeMap::new();
     for node in &roster.nodes {
         if let Some(address) = addresses.get(node.name.as_str()) {

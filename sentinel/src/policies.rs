@@ -41,6 +41,31 @@ pub(crate) fn judge(
     intent: &SovereignActionIntentV1,
     frozen_at: u64,
 ) -> Finding {
+    // Each part of an admission must be permitted as if it were proposed alone.
+    let parts = intent.payload.parts().into_iter().map(|payload| {
+        let part = SovereignActionIntentV1 {
+            action: payload.class(),
+            payload,
+            ..intent.clone()
+        };
+        judge_action(policies, digest, &part, frozen_at)
+    });
+    let whole = judge_action(policies, digest, intent, frozen_at);
+    parts.fold(whole, |worst, it| {
+        if it.outcome > worst.outcome {
+            it
+        } else {
+            worst
+        }
+    })
+}
+
+fn judge_action(
+    policies: &Policies,
+    digest: IntentDigest,
+    intent: &SovereignActionIntentV1,
+    frozen_at: u64,
+) -> Finding {
     let answer = policies.ask(Question {
         digest,
         intent,

@@ -3,6 +3,7 @@
 //! Values are the words that records use (`land`, `high`, `A3`, `fence_epoch`). A resource is
 //! written `repository:ref-prefix`. The sentinel does not start with a rule that it cannot read.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use redlatch_link::prefix::Realms;
@@ -10,9 +11,10 @@ use redlatch_link::setup::SetupFailure;
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, ResourceScope, RiskClass, Text, Tier};
+use redlatch_types::sentinel_rules::EVERY_ADDED;
 use redlatch_types::{Name, SubjectId};
 use redlatch_watch::Rules;
-use redlatch_watch::rules::{Condition, Limit, Quota, TripScope, Tripwire};
+use redlatch_watch::rules::{AllowedOrAdded, Condition, Limit, Quota, TripScope, Tripwire};
 use serde::{Deserialize, Serialize};
 
 /// The section `[rules]`.
@@ -25,7 +27,7 @@ pub struct RulesConfig {
     /// Lifetime of a verdict in milliseconds of state time. At most ten minutes.
     pub verdict_ttl_ms: u64,
     /// Resources that an intent may act on, as `repository:ref-prefix`. An empty list allows
-    /// nothing.
+    /// nothing. The repository `*` means every repository that persons have added.
     pub allowed: Vec<String>,
     /// Resources that no intent may act on.
     pub forbidden: Vec<String>,
@@ -66,7 +68,11 @@ impl RulesConfig {
     pub fn flaws(&self) -> Vec<String> {
         let allowed = || self.allowed.iter().map(String::as_str);
         let realms = allowed().filter_map(|it| Some(it.split_once(':')?.0));
-        let realms = Realms::of_rules(allowed()).only(realms);
+        let realms = match allowed().any(|it| it.starts_with(EVERY_ADDED)) {
+            // Persons can add a repository of any name.
+            true => Realms::of_rules(allowed()),
+            false => Realms::of_rules(allowed()).only(realms),
+        };
         let tripwires = self.tripwires.iter();
         let prefixes = (self.allowed.iter().map(|it| ("allowed", it)))
             .chain(self.forbidden.iter().map(|it| ("forbidden", it)))
@@ -126,7 +132,7 @@ pub struct TripwireConfig {
 /// [`SetupFailure::Setting`] names the invalid key.
 pub fn rules(config: &RulesConfig) -> Result<Rules, SetupFailure> {
     let mut limits = vec![
-        Limit::Allowed(resources("rules.allowed", &config.allowed)?),
+        allowed(&config.allowed)?,
         Limit::Forbidden(resources("rules.forbidden", &config.forbidden)?),
         Limit::Risk(risk("rules.risk_max", &config.risk_max)?),
     ];
@@ -143,6 +149,27 @@ pub fn rules(config: &RulesConfig) -> Result<Rules, SetupFailure> {
         tripwires: tripwires.collect::<Result<_, _>>()?,
         proof_age_ms_max: config.proof_age_ms_max,
     })
+}
+
+/// The limit of `allowed`.
+fn allowed(entries: &[String]) -> Result<Limit, SetupFailure> {
+    let key = "rules.allowed";
+    let (added, named): (Vec<String>, Vec<String>) = entries
+        .iter()
+        .cloned()
+        .partition(|it| it.starts_with(EVERY_ADDED));
+    let scopes = resources(key, &named)?;
+    if added.is_empty() {
+        return Ok(Limit::Allowed(scopes));
+    }
+    let prefixes = added.iter().map(|it| Text::new(&it[EVERY_ADDED.len()..]));
+    let ref_prefixes = prefixes.collect::<Result<_, _>>();
+    Ok(Limit::AllowedOrAdded(AllowedOrAdded {
+        scopes,
+        ref_prefixes: ref_prefixes
+            .map_err(|error| SetupFailure::setting(key, error.to_string()))?,
+        repositories: BTreeSet::new(),
+    }))
 }
 
 impl QuotaConfig {

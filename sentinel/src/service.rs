@@ -246,6 +246,10 @@ impl<S: Store> Sentinel for SentinelService<S> {
         request: Request<v1::OutboxRequest>,
     ) -> Result<Response<v1::OutboxResponse>, Status> {
         check_role(&request, Call::Outbox)?;
+        let caller = transport::caller(&request)?.name;
+        if self.0.is_revoked(&caller) {
+            return Err(NoAnswer::Denied.status(format!("{caller} is revoked")));
+        }
         let outbox = self.0.outbox().await;
         let outbox =
             outbox.map_err(|_| NoAnswer::Unavailable.status("the sentinel is stopping"))?;

@@ -317,6 +317,7 @@ impl Signer {
             effect_deadline_ms: HOUR_MS,
             mission_id_optional: None,
             ingress: Ingress::Cli,
+            asks_persons_optional: None,
         };
         let payload = Bytes(proposal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);

@@ -100,6 +100,7 @@ impl Authority {
             key: put("tls.key", &key.serialize_pem(), Access::Private),
             authority: put("ca.pem", &both, Access::Public),
             pins: BTreeMap::new(),
+            roster: PathBuf::new(),
         }
     }
 }
@@ -119,6 +120,7 @@ pub fn issued(organism: &Path, id: OrganismId, place: &str) -> Tls {
         key: place.join("tls.key"),
         authority: organism.join("authority/ca.pem"),
         pins: BTreeMap::new(),
+        roster: PathBuf::new(),
     }
 }
 

@@ -78,7 +78,11 @@ async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerF
         let (facts, credentials) = host::inspect(configuration);
         hosts.push(facts);
         let own_role = credentials.as_ref().map(|it| it.identity().role);
-        let calls = configuration.calls().into_iter();
+        let calls = match &credentials {
+            Some(own) => configuration.current_calls(own).await,
+            None => configuration.calls(),
+        };
+        let calls = calls.into_iter();
         for process in calls.filter(|it| is_admitted(own_role, it.role)) {
             let known = called.entry(process).or_default();
             *known = known.take().or_else(|| credentials.clone());

@@ -14,6 +14,7 @@
     allow(dead_code, reason = "the commands of a host use these items")
 )]
 
+pub mod admit;
 pub mod dev;
 pub mod doctor;
 pub mod found;

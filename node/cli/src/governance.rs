@@ -1,6 +1,6 @@
-//! `redlatch governance`, `redlatch constitution` and `redlatch raise-level`.
+//! `redlatch governance`, `redlatch constitution`, `redlatch upgrade` and `redlatch raise-level`.
 
-use redlatch_client::answer::{Governed, GovernedDecider};
+use redlatch_client::answer::{Governed, GovernedDecider, GovernedGrant, Upgrade};
 use redlatch_client::deciders::SECOND_KEY;
 use redlatch_terminal::{Common, Done, output};
 
@@ -18,6 +18,48 @@ pub(crate) async fn raise_level(common: &Common) -> Done {
     common.print(&level, |it| {
         output::lines(&[("feature level", it.feature_level.to_string())])
     })
+}
+
+/// Commands of `redlatch upgrade`.
+#[derive(clap::Subcommand)]
+pub(crate) enum UpgradeCommand {
+    /// Show each party's build, what is in the way, and the next step (exit code 1 if anything is in the way).
+    Check,
+}
+
+pub(crate) async fn upgrade(UpgradeCommand::Check: UpgradeCommand, common: &Common) -> Done {
+    let upgrade = common.client("operator")?.check_upgrade().await?;
+    common.print(&upgrade, upgrade_text)?;
+    Ok(u8::from(!upgrade.obstacles.is_empty()))
+}
+
+fn upgrade_text(upgrade: &Upgrade) -> String {
+    let rows = upgrade.parties.iter().map(|it| {
+        let level = match it.supported_level.map(|it| it.0) {
+            None => "-".to_owned(),
+            Some(0) => "below 9".to_owned(),
+            Some(level) => level.to_string(),
+        };
+        vec![
+            it.party.clone(),
+            it.build_id.get(..12).unwrap_or("-").to_owned(),
+            level,
+        ]
+    });
+    let level = format!(
+        "{} in force, {} in this tool",
+        upgrade.feature_level, upgrade.supported_level
+    );
+    let mut lines = vec![("feature level", level)];
+    lines.extend(
+        upgrade
+            .obstacles
+            .iter()
+            .map(|it| ("in the way", it.clone())),
+    );
+    lines.push(("next", upgrade.next.clone()));
+    let table = output::table(&["PARTY", "BUILD", "LEVEL"], &rows.collect::<Vec<_>>());
+    format!("{table}\n{}", output::lines(&lines))
 }
 
 fn text(rules: &Governed) -> String {
@@ -40,27 +82,27 @@ fn text(rules: &Governed) -> String {
     let note = |revoked: bool| if revoked { "revoked" } else { "" }.to_owned();
     let subjects = rules.subjects.iter().map(|it| {
         let name = it.subject.clone();
-        vec![name, it.kind.clone(), it.scopes.join(" "), note(it.revoked)]
+        let until = it.admitted_until.as_ref().filter(|_| !it.revoked);
+        let note = until.map_or(note(it.revoked), |it| format!("admitted until {it}"));
+        vec![name, it.kind.clone(), it.scopes.join(" "), note]
     });
     part(&["SUBJECT", "KIND", "SCOPES", "NOTE"], subjects.collect());
-    let grants = rules.grants.iter().map(|it| {
-        let used = format!("{} of {}", it.committed, it.budget);
-        let (grant, subject, tier) = (it.grant.clone(), it.subject.clone(), it.tier.clone());
-        let actions = it.actions.join(" ");
-        vec![
-            grant,
-            subject,
-            tier,
-            it.mode.clone(),
-            actions,
-            used,
-            it.expires_at.clone(),
-        ]
-    });
     let headings = [
-        "GRANT", "SUBJECT", "TIER", "MODE", "ACTIONS", "USED", "UNTIL",
+        "GRANT",
+        "SUBJECT",
+        "TIER",
+        "MODE",
+        "ACTIONS",
+        "USED",
+        "UNTIL",
+        "RESOURCES",
     ];
-    part(&headings, grants.collect());
+    part(&headings, rules.grants.iter().map(grant_row).collect());
+    let repositories = rules
+        .repositories
+        .iter()
+        .map(|it| vec![it.repository.clone(), it.url.clone()]);
+    part(&["REPOSITORY", "URL"], repositories.collect());
     let keys = rules.human_keys.iter().map(|it| {
         vec![
             it.key.clone(),
@@ -75,6 +117,28 @@ fn text(rules: &Governed) -> String {
     let grounds = grounds.map(|it| vec![it.ground.to_string(), it.cause.clone()]);
     part(&["GROUND", "CAUSE"], grounds.collect());
     text + &deciders_text(&rules.deciders)
+}
+
+fn grant_row(it: &GovernedGrant) -> Vec<String> {
+    let daily = it.daily_budget.map(|it| format!(", {it} a day"));
+    let used = format!(
+        "{} of {}{}",
+        it.committed,
+        it.budget,
+        daily.unwrap_or_default()
+    );
+    let was = it.restorable_tier.as_ref().map(|it| format!(" (was {it})"));
+    let tier = format!("{}{}", it.tier, was.unwrap_or_default());
+    vec![
+        it.grant.clone(),
+        it.subject.clone(),
+        tier,
+        it.mode.clone(),
+        it.actions.join(" "),
+        used,
+        it.expires_at.clone(),
+        it.resources.join(" "),
+    ]
 }
 
 /// Who can decide, with a warning about each person on whom the organism depends.

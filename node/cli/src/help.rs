@@ -30,11 +30,13 @@ const GROUPS: [(&str, &[&str]); 5] = [
         &[
             "enrol",
             "found",
+            "admit",
             "install",
             "doctor",
             "certificate",
             "node",
             "key",
+            "upgrade",
             "raise-level",
             "snapshot",
             "root",

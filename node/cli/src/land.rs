@@ -14,7 +14,7 @@ pub(crate) struct Land {
     /// Path or URL of the gated repository.
     #[arg(long, value_name = "URL_OR_PATH")]
     repo: String,
-    /// The repository's name in grants. Not needed if the subject may use only one repository.
+    /// The repository's name in grants. Not needed if --repo tells it, or if the subject may use only one.
     #[arg(long, value_name = "NAME")]
     repository: Option<Name>,
     /// The branch: main, or refs/heads/main.
@@ -48,6 +48,9 @@ pub(crate) struct Land {
     /// Event id of an earlier attempt: continue with the intent that it froze.
     #[arg(long, value_name = "HEX", conflicts_with = "intent")]
     event_id: Option<EventId>,
+    /// Let persons decide if no grant reaches the landing.
+    #[arg(long)]
+    ask: bool,
 }
 
 pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
@@ -64,6 +67,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         intent: arguments.intent,
         wait: arguments.wait.map(Duration::from_secs),
         event_id: arguments.event_id,
+        ask: arguments.ask,
     };
     let landed = common.client("agent")?.land(&request).await;
     let label = if landed.is_ok() { "landed" } else { "commit" };

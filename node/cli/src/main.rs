@@ -37,7 +37,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_admin::found::{self, init};
-use redlatch_admin::{dev, doctor, root};
+use redlatch_admin::{admit, dev, doctor, root};
 #[cfg(feature = "host")]
 use redlatch_admin::{node, recover, restore};
 use redlatch_client::Failure;
@@ -68,7 +68,9 @@ enum Command {
         #[command(subcommand)]
         command: found::FoundCommand,
     },
-    /// Install the configuration of this host's party from a signed bundle.
+    /// Let an enrolled party join: an agent, runner, person, gate with its repository, node or verifier.
+    Admit(admit::Admit),
+    /// Install the configuration of this host's party from a signed bundle, or from the file of its admission.
     Install(found::install::Install),
     /// Run all processes of a development organism until Ctrl-C.
     Dev(dev::DevArguments),
@@ -125,6 +127,11 @@ enum Command {
     Governance,
     /// Print the current constitution, in the format that `propose constitution` reads.
     Constitution,
+    /// Check how far an upgrade is.
+    Upgrade {
+        #[command(subcommand)]
+        command: governance::UpgradeCommand,
+    },
     /// Raise the feature level to the level that the builds of all nodes support.
     RaiseLevel,
     /// Draft, sign and submit an act of the offline root.
@@ -279,6 +286,7 @@ async fn run(arguments: Arguments) -> Done {
         Command::Init(arguments) => init::run(&arguments, common.output),
         Command::Enrol(arguments) => found::enrol::run(&arguments, common.output),
         Command::Found { command } => found::run(&command, &common).await,
+        Command::Admit(arguments) => admit::run(&arguments, &common).await,
         Command::Install(arguments) => found::install::run(&arguments, common.output),
         Command::Dev(arguments) => dev::run(&arguments, &common).await,
         Command::Doctor(arguments) => doctor::run(&arguments, common.output).await,
@@ -299,6 +307,7 @@ async fn run(arguments: Arguments) -> Done {
         Command::Key { command } => key::run(command, &common).await,
         Command::Governance => governance::run(&common).await,
         Command::Constitution => governance::constitution(&common).await,
+        Command::Upgrade { command } => governance::upgrade(command, &common).await,
         Command::RaiseLevel => governance::raise_level(&common).await,
         Command::Root { command } => root::run(&command, &common).await,
         #[cfg(feature = "host")]

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use redlatch_client::propose::grants::{self, BUDGET, LIFE_S};
 use redlatch_client::propose::parse::scope;
 use redlatch_client::propose::{self, Change, Terms};
 use redlatch_link::text::pasted_id;
@@ -29,10 +30,10 @@ pub(crate) struct Propose {
 enum Kind {
     /// Activate a mode.
     Mode(ModeChange),
-    /// Promote, demote or revoke a grant.
+    /// Promote, renew, restore, demote or revoke a grant.
     #[command(subcommand)]
     Grant(GrantChange),
-    /// Enrol, rotate or revoke a subject.
+    /// Enrol, rotate or revoke a subject, or change its scopes.
     #[command(subcommand)]
     Subject(SubjectChange),
     /// Enrol, rotate or revoke a person's key.
@@ -89,6 +90,32 @@ struct ModeChange {
 enum GrantChange {
     /// Give a first grant (tier A1 at most), or raise an existing grant by one tier.
     Promote(Box<Promotion>),
+    /// Give a grant a new budget and a new end. Its tier stays.
+    Renew {
+        /// Id of the grant, or its subject if that has only one.
+        grant: String,
+        /// How many actions it may commit from now on.
+        #[arg(long, default_value_t = BUDGET, value_parser = clap::value_parser!(u64).range(1..))]
+        budget: u64,
+        /// How many of them on one day (UTC); 0 removes the limit. Default: as before.
+        #[arg(long, value_name = "NUMBER")]
+        daily_budget: Option<u64>,
+        /// How long it is valid from now on, in seconds of state time.
+        #[arg(long, value_name = "SECONDS", default_value_t = LIFE_S, value_parser = clap::value_parser!(u64).range(1..))]
+        life: u64,
+        #[command(flatten)]
+        justification: Justification,
+    },
+    /// Give grants the tier back that a reset has taken.
+    Restore {
+        /// Ids of grants, or subjects. Default: all lowered grants.
+        grants: Vec<String>,
+        /// Restore no grant above this tier.
+        #[arg(long)]
+        tier: Option<Tier>,
+        #[command(flatten)]
+        justification: Justification,
+    },
     /// Lower the tier of a grant.
     Demote {
         /// Id of the grant.
@@ -134,17 +161,35 @@ struct Promotion {
     #[arg(long, default_value = "A1")]
     tier: Tier,
     /// How many actions may be committed under the grant.
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = BUDGET)]
     budget: u64,
+    /// How many of them on one day (UTC).
+    #[arg(long, value_name = "NUMBER", conflicts_with = "replaces", value_parser = clap::value_parser!(u64).range(1..))]
+    daily_budget: Option<u64>,
     /// How long the grant is valid, in seconds of state time.
-    #[arg(long, value_name = "SECONDS", default_value_t = 30 * 86_400)]
+    #[arg(long, value_name = "SECONDS", default_value_t = LIFE_S)]
     life: u64,
-    /// File with the data that justifies the promotion.
+    #[command(flatten)]
+    justification: Justification,
+}
+
+#[derive(Args)]
+struct Justification {
+    /// File with the data that justifies the change.
     #[arg(long, value_name = "FILE")]
     dataset: PathBuf,
-    /// File that describes how to take the promotion back.
+    /// File that describes how to take the change back.
     #[arg(long, value_name = "FILE")]
     rollback_plan: PathBuf,
+}
+
+impl From<Justification> for grants::Justification {
+    fn from(it: Justification) -> grants::Justification {
+        grants::Justification {
+            dataset: it.dataset,
+            rollback_plan: it.rollback_plan,
+        }
+    }
 }
 
 #[derive(Subcommand)]
@@ -153,6 +198,14 @@ enum SubjectChange {
     Enrol(Subject),
     /// Replace the key and the scopes of a subject.
     Rotate(Subject),
+    /// Replace the scopes of a subject. It keeps its key.
+    Scopes {
+        /// Name of the subject.
+        subject: SubjectId,
+        /// All realms in which it may act from now on.
+        #[arg(value_name = "REALM", required = true)]
+        scopes: Vec<Name>,
+    },
     /// Revoke a subject permanently.
     Revoke {
         /// Name of the subject.
@@ -218,6 +271,31 @@ impl Propose {
             },
             Kind::Grant(GrantChange::Promote(it)) => Change::PromoteGrant(Box::new((*it).into())),
             Kind::Grant(GrantChange::Demote { grant, tier }) => Change::DemoteGrant(grant, tier),
+            Kind::Grant(GrantChange::Renew {
+                grant,
+                budget,
+                daily_budget,
+                life,
+                justification,
+            }) => Change::RenewGrant(grants::Renewal {
+                grant,
+                budget,
+                daily_budget,
+                life,
+                justification: justification.into(),
+            }),
+            Kind::Grant(GrantChange::Restore {
+                grants,
+                tier,
+                justification,
+            }) => Change::RestoreGrants(grants::Restoration {
+                grants,
+                tier,
+                justification: justification.into(),
+            }),
+            Kind::Subject(SubjectChange::Scopes { subject, scopes }) => {
+                Change::ScopeSubject(subject, scopes)
+            }
             Kind::Grant(GrantChange::Revoke { grant }) => Change::RevokeGrant(grant),
             Kind::Subject(SubjectChange::Enrol(it)) => Change::EnrolSubject(it.into()),
             Kind::Subject(SubjectChange::Rotate(it)) => Change::RotateSubject(it.into()),
@@ -256,9 +334,10 @@ impl From<Promotion> for propose::Promotion {
             mode: it.mode,
             tier: it.tier,
             budget: it.budget,
+            daily_budget: it.daily_budget,
             life: it.life,
-            dataset: it.dataset,
-            rollback_plan: it.rollback_plan,
+            dataset: it.justification.dataset,
+            rollback_plan: it.justification.rollback_plan,
         }
     }
 }

@@ -35,7 +35,8 @@ use crate::answer::Attested;
 use crate::client::{Client, Signer, random};
 use crate::environment;
 use crate::failure::{Failure, Unsuccessful, usage};
-use crate::git::ObjectId;
+use crate::git::{Git, ObjectId};
+use crate::in_force::repository_at;
 use crate::limits::bounded;
 use crate::progress::{Progress, Reporter};
 use children::Children;
@@ -57,7 +58,7 @@ const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 pub struct Attest {
     /// Path or URL of a repository that contains the commit.
     pub repo: String,
-    /// The repository's name in grants. Not needed if the runner may use only one repository.
+    /// The repository's name in grants. Not needed if the runner may use only one, or if `repo` or its origin ends in the name.
     pub repository: Option<Name>,
     /// The commit: its full id, or a name in that repository such as HEAD or main.
     pub commit: String,
@@ -322,9 +323,18 @@ fn repository(arguments: &Attest, signer: &Signer) -> Result<Name, Failure> {
             ),
         )
         .hint("use a runner of that repository: redlatch governance lists the subjects")),
-        (None, _) => Err(usage(
-            "this runner may use several repositories: choose one with --repository",
-        )),
+        (None, scopes) => {
+            let origin = || {
+                Git::in_folder(Path::new(&arguments.repo))
+                    .line(&["remote", "get-url", "origin"])
+                    .ok()
+            };
+            let found = repository_at(&origin().unwrap_or_default(), &[], scopes)
+                .or_else(|| repository_at(&arguments.repo, &[], scopes));
+            found.cloned().ok_or_else(|| {
+                usage("this runner may use several repositories: choose one with --repository")
+            })
+        }
     }
 }
 

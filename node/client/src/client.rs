@@ -14,8 +14,8 @@ use redlatch_gate::hold_line::HoldLine;
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_link::founding::FoundingNode;
-use redlatch_link::nodes::{self, CallError, Member, Nodes, Retry, Submitted, rosters};
-use redlatch_link::transport::{Credentials, Dialer, Link};
+use redlatch_link::nodes::{CallError, Member, Nodes, Retry, Submitted, rosters};
+use redlatch_link::transport::{Credentials, Dialer, Link, Service};
 use redlatch_link::validity::Validity;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_link::{PeerIdentity, Role, keys, setup};
@@ -142,7 +142,9 @@ impl Client {
     /// # Errors
     /// [`Failure`] that names the invalid file or key.
     pub fn open(config: ClientConfig) -> Result<Client, Failure> {
-        if config.nodes.is_empty() || config.genesis.as_os_str().is_empty() {
+        if (config.nodes.is_empty() && is_unset(&config.tls.roster))
+            || config.genesis.as_os_str().is_empty()
+        {
             let text = "no configuration: `nodes` or `genesis` is not set";
             return Err(Failure::new(ExitCode::Usage, text)
                 .hint("pass --config PATH, or --dir DIR for a development organism"));
@@ -151,7 +153,7 @@ impl Client {
         let dialer = Dialer::new(Credentials::load(&config.tls)?);
         let rosters = crate::rosters::read(&config.state, &genesis)?;
         Ok(Client {
-            nodes: Nodes::new(&dialer, &nodes::members(rosters.roster(), &config.nodes))?,
+            nodes: Nodes::of_roster(&dialer, rosters.roster(), &config.nodes)?,
             genesis: Arc::new(genesis),
             config: Arc::new(config),
             dialer,
@@ -304,8 +306,7 @@ impl Client {
             if !self.config.state.as_os_str().is_empty() {
                 crate::rosters::keep(&self.config.state, &self.genesis, &self.rosters)?;
             }
-            let members = nodes::members(self.rosters.roster(), &self.config.nodes);
-            self.nodes = Nodes::new(&self.dialer, &members)?;
+            self.nodes = Nodes::of_roster(&self.dialer, self.rosters.roster(), &self.config.nodes)?;
         }
         if let Some(first) = &followed.first {
             self.nodes.prefer_node(first);
@@ -338,6 +339,11 @@ impl Client {
         &self.config.missions
     }
 
+    /// The configuration.
+    pub fn config(&self) -> &ClientConfig {
+        &self.config
+    }
+
     /// Path of the configured trust policy.
     pub fn policy_file(&self) -> &Path {
         &self.config.policy
@@ -359,9 +365,16 @@ impl Client {
         self.link("sentinel", Role::Sentinel, name, &self.config.sentinel)
     }
 
-    /// Whether the configuration has the address of a verifier.
+    /// Whether this is a client that calls verifiers, and knows where they are.
     pub(crate) fn has_verifiers(&self) -> bool {
         !self.config.verifiers.is_empty()
+            || self.dialer.identity().role == Role::Operator
+                && self
+                    .rosters
+                    .roster()
+                    .verifiers
+                    .iter()
+                    .all(|it| it.admission_optional.is_some())
     }
 
     /// A link to a verifier, not connected yet.
@@ -369,7 +382,11 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the configuration has no address for it.
     pub fn verifier(&self, name: &str) -> Result<Link, Failure> {
-        let address = self.config.verifiers.get(name).map_or("", String::as_str);
+        let addresses = self
+            .dialer
+            .directory()
+            .addresses(Service::Verifier, &self.config.verifiers);
+        let address = addresses.get(name).map_or("", String::as_str);
         self.link(&format!("verifiers.{name}"), Role::Verifier, name, address)
     }
 
@@ -452,7 +469,11 @@ impl Client {
     /// [`Failure`] if the configuration has no address for it.
     pub fn node_of_roster(&self, node: &RosterNode) -> Result<Nodes, Failure> {
         let name = node.name.as_str();
-        let address = self.config.nodes.get(name).cloned().ok_or_else(|| {
+        let mut addresses = self
+            .dialer
+            .directory()
+            .addresses(Service::Node, &self.config.nodes);
+        let address = addresses.remove(name).ok_or_else(|| {
             Failure::new(ExitCode::Usage, format!("`nodes.{name}` is not set"))
                 .hint("set it to the host:port of the node's client listener")
         })?;
@@ -491,15 +512,23 @@ impl Client {
         Ok(keys::load_key(&self.config.signing_key)?)
     }
 
-    /// The subject with the configured key. Asks the nodes only if the genesis does not enrol it.
+    /// The subject with the configured key. Needs no node if the genesis enrols it, but takes its current scopes from one.
     ///
     /// # Errors
     /// [`Failure`] if the key or the subject does not exist, or if no node answers about a later enrolment.
     pub(crate) async fn signer_by_genesis(&self) -> Result<Signer, Failure> {
-        match self.signer_among(&self.genesis.subjects) {
-            Err(failure) if failure.code == ExitCode::Refused => Ok(self.signer().await?.0),
-            found => found,
+        let mut signer = match self.signer_among(&self.genesis.subjects) {
+            Err(failure) if failure.code == ExitCode::Refused => return Ok(self.signer().await?.0),
+            found => found?,
+        };
+        if let Ok((current, _)) = self
+            .with_deadline(self.left().min(ROSTER_TIMEOUT))
+            .signer()
+            .await
+        {
+            signer.subject.scopes = current.subject.scopes;
         }
+        Ok(signer)
     }
 
     /// Fetches the current rules and parties, and finds the subject with the configured key among them.

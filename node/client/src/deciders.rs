@@ -140,6 +140,11 @@ fn after(rules: &InForce, change: &ActionPayload) -> InForce {
                     (&it.subject_id, Some(it))
                 }
                 SubjectPayload::Revoke(name) => (name, None),
+                SubjectPayload::Admit(it) => {
+                    after.human_keys.extend(it.human_keys.iter().cloned());
+                    (&it.subject.subject_id, Some(&it.subject))
+                }
+                SubjectPayload::AddRepository(_) => return after,
             };
             after.subjects.retain(|it| it.subject_id != *name);
             after.subjects.extend(subject.cloned());

@@ -68,7 +68,7 @@ pub fn event_view(event: &Event) -> EventView {
     }
 }
 
-/// Events that end an action, and events about its effect.
+/// Events that end an action, and events about its effect or its repository.
 fn end_or_effect(event: &Event) -> EventView {
     match event {
         Event::Aborted(id, intent, reason) => EventView::Aborted {
@@ -85,6 +85,14 @@ fn end_or_effect(event: &Event) -> EventView {
             intent: intent.to_string(),
             person: person.to_string(),
             reason: reason.to_string(),
+        },
+        Event::Voided(intent, id) => EventView::Voided {
+            intent: intent.to_string(),
+            transaction: id.to_string(),
+        },
+        Event::RepositoryAdded(it) => EventView::RepositoryAdded {
+            repository: it.name.to_string(),
+            url: it.url.to_string(),
         },
         Event::EffectClaimed(id, marker, key, _) => EventView::EffectClaimed {
             transaction: id.to_string(),

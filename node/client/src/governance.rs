@@ -4,19 +4,22 @@
 //! A decider is a person who can approve changes to the organism.
 
 mod level;
+mod upgrade;
 
 use redlatch_ballot::missing::Tolerance;
 use redlatch_ballot::tally::Floors;
+use redlatch_types::records::AutonomyGrantV1;
 use redlatch_types::time::rfc3339;
 
 use crate::answer::{
     Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey, GovernedNode,
-    GovernedSubject, KeyStatus, SeatedVerifier,
+    GovernedRepository, GovernedSubject, KeyStatus, SeatedVerifier,
 };
 use crate::client::Client;
 use crate::deciders;
 use crate::failure::Failure;
 use crate::in_force::InForce;
+use crate::propose::parse;
 
 impl Client {
     /// The current mode, subjects, grants, keys of persons, and everything that is frozen.
@@ -52,6 +55,10 @@ fn answer(in_force: &InForce) -> Governed {
         kind: it.actor_kind.to_string(),
         scopes: texts(&it.scopes),
         person: it.person_optional.as_ref().map(ToString::to_string),
+        admitted_until: it
+            .admission_optional
+            .as_ref()
+            .map(|it| rfc3339(it.expires_at)),
         revoked: it.revoked_at_optional.is_some(),
     };
     let nodes = in_force.roster.nodes.iter().map(|it| GovernedNode {
@@ -59,15 +66,9 @@ fn answer(in_force: &InForce) -> Governed {
         number: it.node_id.0.into(),
         seat: it.seat.to_string(),
     });
-    let grants = in_force.grants.iter().map(|(it, committed)| GovernedGrant {
-        grant: it.id().to_string(),
-        subject: it.subject_id.to_string(),
-        tier: it.max_tier.to_string(),
-        mode: it.mode.to_string(),
-        actions: texts(&it.action_classes),
-        budget: it.budget.into(),
-        committed: (*committed).into(),
-        expires_at: rfc3339(it.expires_at),
+    let repositories = in_force.repositories.iter().map(|it| GovernedRepository {
+        repository: it.name.to_string(),
+        url: it.url.to_string(),
     });
     let keys = in_force.human_keys.iter().map(|it| GovernedKey {
         key: it.id().to_string(),
@@ -98,10 +99,31 @@ fn answer(in_force: &InForce) -> Governed {
         persons_required: in_force.constitution.human_approvals_required.into(),
         nodes: nodes.collect(),
         subjects: in_force.subjects.iter().map(subject).collect(),
-        grants: grants.collect(),
+        grants: in_force.grants.iter().map(grant_answer).collect(),
+        repositories: repositories.collect(),
         human_keys: keys.collect(),
         grounds: grounds.collect(),
         deciders: deciders.collect(),
+    }
+}
+
+fn grant_answer((it, committed): &(AutonomyGrantV1, u64)) -> GovernedGrant {
+    GovernedGrant {
+        grant: it.id().to_string(),
+        subject: it.subject_id.to_string(),
+        tier: it.max_tier.to_string(),
+        mode: it.mode.to_string(),
+        actions: texts(&it.action_classes),
+        budget: it.budget.into(),
+        committed: (*committed).into(),
+        expires_at: rfc3339(it.expires_at),
+        resources: it
+            .resource_environment_scope
+            .iter()
+            .map(parse::written)
+            .collect(),
+        daily_budget: it.daily_budget_optional.map(Into::into),
+        restorable_tier: it.restorable_tier_optional.map(|tier| tier.to_string()),
     }
 }
 

@@ -2,15 +2,20 @@
 //!
 //! They are not proven. That is safe, because the journal judges every proposal itself.
 
-use redlatch_journal::registry::{Classification, FEATURE_LEVEL, classify};
+use std::collections::BTreeMap;
+
+use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL, classify};
 use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    ConstitutionV1, GenesisV1, HumanKeyV1, Ingress, RosterV1, SafetyKernelV1, SafetyState,
+    ConstitutionV1, GenesisV1, HumanKeyV1, Ingress, RepositoryV1, RosterV1, SafetyKernelV1,
+    SafetyState,
 };
-use redlatch_types::{Canonical, Digest, KeyEpoch, Name, NotCanonical, SubjectId};
+use redlatch_types::{
+    Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId,
+};
 
 use crate::failure::Failure;
 
@@ -39,6 +44,10 @@ pub struct InForce {
     pub root_acts: u64,
     /// End of the current sentinel's chain of REDs.
     pub outbox_root: Option<Digest>,
+    /// How many actions of today count against the daily budget of a grant. Lacks the grants without any.
+    pub committed_today: BTreeMap<GrantId, u64>,
+    /// The repositories that persons have added.
+    pub repositories: Vec<RepositoryV1>,
 }
 
 impl InForce {
@@ -54,7 +63,16 @@ impl InForce {
                 let grant = AutonomyGrantV1::from_canonical(&it.grant)?;
                 Ok((grant, it.committed))
             });
+            let used_today = answer.grants.iter().filter(|it| it.committed_today > 0);
+            let used_today = used_today.map(|it| {
+                Ok((
+                    AutonomyGrantV1::from_canonical(&it.grant)?.id(),
+                    it.committed_today,
+                ))
+            });
             Ok(InForce {
+                committed_today: used_today.collect::<Result<_, NotCanonical>>()?,
+                repositories: decode_all(&answer.repositories)?,
                 kernel: SafetyKernelV1::from_canonical(&answer.kernel)?,
                 constitution: ConstitutionV1::from_canonical(&answer.constitution)?,
                 roster: RosterV1::from_canonical(&answer.roster)?,
@@ -98,6 +116,8 @@ impl InForce {
             feature_level: genesis.feature_level,
             root_acts: 0,
             outbox_root: None,
+            committed_today: BTreeMap::new(),
+            repositories: Vec::new(),
         })
     }
 
@@ -117,22 +137,51 @@ impl InForce {
         payload: &ActionPayload,
         now: u64,
     ) -> Option<&AutonomyGrantV1> {
+        if payload.needs_persons() {
+            return None;
+        }
         let (mode, clauses) = (self.epoch.active_mode, &self.constitution.policy_clauses);
         let action = classify(Ingress::Cli, payload, mode, FEATURE_LEVEL, clauses).ok()?;
         let grants = self.grants.iter();
         let mut reaching = grants.filter(|(grant, _)| {
             grant.subject_id == *subject && self.reaches(grant, payload, &action)
         });
-        let is_usable = |(grant, committed): &&(AutonomyGrantV1, u64)| {
-            now < grant.expires_at && *committed < grant.budget
-        };
-        let usable = reaching.clone().find(is_usable);
+        let usable = reaching
+            .clone()
+            .find(|(grant, _)| self.allows_more(grant, now));
         // A used or expired grant must not keep persons from deciding. If they do not decide the action, name the grant
         // anyway: the journal's refusal then says what is wrong with it.
         let by_persons =
             action.clone().without_grant(payload.class()).variant == AuthorityVariant::Human;
         let named = usable.or_else(|| reaching.next().filter(|_| !by_persons));
         named.map(|(grant, _)| grant)
+    }
+
+    /// Whether a grant has time and budget left at state time `now`.
+    pub(crate) fn allows_more(&self, grant: &AutonomyGrantV1, now: u64) -> bool {
+        let used = self
+            .grants
+            .iter()
+            .find(|(it, _)| it == grant)
+            .map_or(0, |(_, committed)| *committed);
+        let today = self.committed_today.get(&grant.id()).copied();
+        now < grant.expires_at && grant.left(used, today.unwrap_or_default()) > 0
+    }
+
+    /// Refuses a feature that the journal does not have yet.
+    ///
+    /// # Errors
+    /// [`Failure`] below the feature level of admissions.
+    pub fn check_admission_level(&self, feature: &str) -> Result<(), Failure> {
+        if self.feature_level >= ADMISSION_LEVEL {
+            return Ok(());
+        }
+        let (code, level) = (Refusal::FeatureLevel, self.feature_level);
+        let text = format!(
+            "refused: {}: {feature} needs feature level {ADMISSION_LEVEL}, and the organism has {level}",
+            code.code()
+        );
+        Err(Failure::of_refusal(code, text).hint("redlatch upgrade check shows the next step"))
     }
 
     /// Whether a grant covers the action's mode, class, tier, risk and resource. The journal checks the same.
@@ -172,6 +221,28 @@ impl InForce {
             }
         }
     }
+}
+
+/// The repository among `names` that a path or URL means: the one that persons have added with it, or else the one that
+/// has the name of its last part.
+pub(crate) fn repository_at<'a>(
+    url: &str,
+    added: &[RepositoryV1],
+    names: &'a [Name],
+) -> Option<&'a Name> {
+    let plain = |url: &str| {
+        url.trim_end_matches('/')
+            .trim_end_matches(".git")
+            .to_owned()
+    };
+    let url = plain(url);
+    let name = match added.iter().find(|it| plain(it.url.as_str()) == url) {
+        Some(added) => added.name.as_str(),
+        None => url.rsplit(['/', ':']).next()?,
+    };
+    names
+        .iter()
+        .find(|it| it.as_str().eq_ignore_ascii_case(name))
 }
 
 fn unreadable(fault: impl std::fmt::Display) -> Failure {
@@ -235,5 +306,22 @@ mod tests {
         assert!(rules.grant(&agent, &main, end).is_none());
         rules.grants[0].1 = rules.grants[0].0.budget;
         assert!(rules.grant(&agent, &main, 0).is_none(), "used up");
+    }
+
+    #[test]
+    fn finds_the_name_of_a_repository_from_its_url() {
+        let names: Vec<Name> = ["demo", "web"]
+            .iter()
+            .map(|it| it.parse().expect("a name"))
+            .collect();
+        let added = [RepositoryV1 {
+            name: names[1].clone(),
+            url: Text::lossy("https://git.example/site/demo.git"),
+        }];
+        let found = |url| repository_at(url, &added, &names).map(Name::as_str);
+        assert_eq!(found("https://git.example/site/demo/"), Some("web"));
+        assert_eq!(found("git@git.example:Demo.git"), Some("demo"));
+        assert_eq!(found("/srv/git/web.git/"), Some("web"));
+        assert_eq!(found("/srv/git/shop.git"), None);
     }
 }

@@ -253,6 +253,7 @@ pub fn proposal(
         effect_deadline_ms: EFFECT_DEADLINE_MS,
         mission_id_optional: None,
         ingress: Ingress::Cli,
+        asks_persons_optional: None,
     })
 }
 
@@ -261,7 +262,10 @@ fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
     match payload {
         ActionPayload::GrantChange(change) => match &**change {
             GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-            GrantPayload::Demote(..) | GrantPayload::Revoke(_) => None,
+            GrantPayload::Demote(..)
+            | GrantPayload::Revoke(_)
+            | GrantPayload::Renew(_)
+            | GrantPayload::Restore(_) => None,
         },
         _ => None,
     }

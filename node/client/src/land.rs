@@ -31,9 +31,10 @@ use redlatch_types::{
 use crate::answer::{Decimal, Landed};
 use crate::client::request::Request;
 use crate::client::{Client, Signer, TIME_LIMIT_MAX};
-use crate::failure::{Failure, Unsuccessful, refused};
+use crate::failure::{Failure, Unsuccessful, refused, usage};
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
-use crate::in_force::InForce;
+use crate::in_force::{InForce, repository_at};
+use crate::intent::cause::Circumstances;
 use crate::intent::watch::{CommitLeaf, Watch};
 use crate::mission;
 use crate::progress::Progress;
@@ -54,7 +55,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 pub struct Land {
     /// Path or URL of the gated repository.
     pub repo: String,
-    /// The repository's name in grants. Not needed if the subject may use only one repository.
+    /// The repository's name in grants. Not needed if `repo` tells it, or if the subject may use only one.
     pub repository: Option<Name>,
     /// The branch: main, or refs/heads/main.
     pub reference: String,
@@ -77,6 +78,8 @@ pub struct Land {
     pub wait: Option<Duration>,
     /// Event id of an earlier attempt: continue with the intent that it froze.
     pub event_id: Option<EventId>,
+    /// Let persons decide if no grant reaches the landing.
+    pub ask: bool,
 }
 
 impl Land {
@@ -95,6 +98,7 @@ impl Land {
             intent: None,
             wait: None,
             event_id: None,
+            ask: false,
         }
     }
 }
@@ -117,6 +121,8 @@ struct Plan<'a> {
     request_digest: Digest,
     /// The time limit that the caller has set.
     wait: Option<Duration>,
+    /// Whether persons decide if no grant reaches the landing.
+    ask: bool,
 }
 
 /// Where a landing starts.
@@ -135,29 +141,72 @@ impl Client {
     /// A refusal, an outage, or an unknown outcome. The error also has the answer if git has accepted the push, and the
     /// gate then reports that the branch is not at the commit.
     pub async fn land(&self, request: &Land) -> Result<Landed, Unsuccessful<Landed>> {
-        let client = &self.for_call().await?;
-        let landed = land(client, request).await;
-        let (answer, failure) = landed.map_err(|it| client.with_event_id(it))?;
-        Unsuccessful::unless(failure.map(|it| client.with_event_id(it)), answer)
+        let (answer, failure) = land(self.for_call().await?, request.clone()).await?;
+        Unsuccessful::unless(failure, answer)
     }
 }
 
-/// The answer, and the failure that the gate reports after the push.
-async fn land(client: &Client, arguments: &Land) -> Result<(Landed, Option<Failure>), Failure> {
-    let (signer, in_force) = client.signer().await?;
-    let plan = plan(arguments, client, &signer, &in_force).await?;
+/// The answer, and the failure that the gate reports after the push. Begins again if a change to the organism voids the
+/// intent.
+async fn land(
+    mut client: Client,
+    mut arguments: Land,
+) -> Result<(Landed, Option<Failure>), Failure> {
+    loop {
+        let started = Monotonic::now();
+        let (signer, in_force) = client.signer().await?;
+        let circumstances = Circumstances::of(&client, &in_force).await?;
+        let plan = plan(&arguments, &client, &signer, &in_force).await;
+        let plan = plan.map_err(|it| client.with_event_id(it))?;
+        let failure = match attempt(&client, &signer, &in_force, &plan).await {
+            Ok((answer, failure)) => {
+                return Ok((answer, failure.map(|it| client.with_event_id(it))));
+            }
+            Err(failure) => client.with_event_id(failure),
+        };
+        let wait = plan.wait.map(|it| it.saturating_sub(started.elapsed()));
+        let may_repeat = matches!(plan.start, Start::Freeze(..)) && wait != Some(Duration::ZERO);
+        if !may_repeat
+            || !circumstances
+                .allow_another_proposal(&client, &failure)
+                .await
+        {
+            return Err(failure);
+        }
+        client.report(Progress::ProposingAgain(
+            "a change to the organism came between".to_owned(),
+        ));
+        // A name such as HEAD may mean another commit by now.
+        let commit = plan.commit.to_string();
+        arguments = Land {
+            commit,
+            wait,
+            event_id: None,
+            ..arguments
+        };
+        client = client.for_call().await?;
+    }
+}
+
+/// Gets one intent decided, and pushes its commit.
+async fn attempt(
+    client: &Client,
+    signer: &Signer,
+    in_force: &InForce,
+    plan: &Plan<'_>,
+) -> Result<(Landed, Option<Failure>), Failure> {
     let branch = plan.land.resource.clone();
     client.report(Progress::Landing(plan.commit.to_string(), branch));
-    push_candidate(client, &signer, &plan).await?;
+    push_candidate(client, signer, plan).await?;
     if matches!(plan.start, Start::Freeze(..)) {
-        branch::check_moves_forward(&plan)?;
+        branch::check_moves_forward(plan)?;
     }
-    lfs::upload(client, &plan)?;
+    lfs::upload(client, plan)?;
     let proposer = Proposer {
         client,
-        signer: &signer,
-        in_force: &in_force,
-        plan: &plan,
+        signer,
+        in_force,
+        plan,
     };
     let (mut watch, commit_leaf) = proposer.commit().await?;
     let intent = watch.intent();
@@ -172,13 +221,13 @@ async fn land(client: &Client, arguments: &Land) -> Result<(Landed, Option<Failu
         // Git refuses to push a commit again after a later landing.
         Some((position, OutcomeKind::Done))
     } else {
-        let until = Monotonic::now().plus(push_wait(client, &plan, &watch, &commit_leaf));
-        push_branch(client, &plan, intent, until).await?;
+        let until = Monotonic::now().plus(push_wait(client, plan, &watch, &commit_leaf));
+        push_branch(client, plan, intent, until).await?;
         gate_claim::check(client, &plan.land.resource, transaction, until).await?;
         client.report(Progress::Pushed);
         watch.outcome(REPORT_WAIT).await?
     };
-    Ok(report(&plan, intent, &commit_leaf, outcome))
+    Ok(report(plan, intent, &commit_leaf, outcome))
 }
 
 /// Checks the source repository, the journal and the branch.
@@ -193,7 +242,7 @@ async fn plan<'a>(
     let commit = git.resolve(&arguments.commit, format)?;
     git.commit(&commit, format)?;
     let resource = GitRef {
-        repository: repository(arguments, signer)?,
+        repository: repository(arguments, signer, in_force)?,
         reference: branch::name(&git, &arguments.reference)?,
     };
     // A repeat is the same request if commit and branch are the same, whatever names the user gave for them.
@@ -238,6 +287,7 @@ async fn plan<'a>(
         mission: arguments.mission,
         start,
         request_digest,
+        ask: arguments.ask,
         wait: arguments.wait.map(|it| it.min(TIME_LIMIT_MAX)),
     })
 }
@@ -251,15 +301,17 @@ fn no_source(error: GitError) -> Failure {
     }
 }
 
-fn repository(arguments: &Land, signer: &Signer) -> Result<Name, Failure> {
+fn repository(arguments: &Land, signer: &Signer, in_force: &InForce) -> Result<Name, Failure> {
     match (&arguments.repository, &signer.subject.scopes[..]) {
         (Some(name), _) => Ok(name.clone()),
         (None, [only]) => Ok(only.clone()),
         (None, []) => Err(signer.no_repository()),
-        (None, _) => Err(Failure::new(
-            ExitCode::Usage,
-            "this subject may use several repositories: choose one with --repository",
-        )),
+        (None, scopes) => {
+            let found = repository_at(&arguments.repo, &in_force.repositories, scopes);
+            found.cloned().ok_or_else(|| {
+                usage("this subject may use several repositories: choose one with --repository")
+            })
+        }
     }
 }
 

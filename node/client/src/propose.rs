@@ -11,6 +11,7 @@
 
 mod change;
 mod constitution;
+pub mod grants;
 
 pub mod parse;
 pub mod subject;
@@ -23,6 +24,8 @@ use redlatch_journal::decide::names_every_ground;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file;
 use redlatch_link::nodes::CallError;
+use redlatch_link::world::Monotonic;
+use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, ClientIdentityV1,
@@ -34,14 +37,15 @@ use redlatch_types::{
 };
 
 use crate::answer::Proposed;
+use crate::approve::fetch_intent;
 use crate::client::Client;
-use crate::client::request::Content;
+use crate::client::request::{Content, Request};
 use crate::failure::{Failure, refused, unexpected_answer, usage};
 use crate::follow_up::{Answered, FollowUp};
 use crate::in_force::InForce;
+use crate::intent::watch::Watch;
 use crate::progress::Reporter;
 use crate::{deciders, intent};
-use subject::Subject;
 
 pub use change::{Change, Promotion, Swap};
 
@@ -78,6 +82,9 @@ impl Client {
     ) -> Result<Answered<Proposed>, Failure> {
         let client = &self.for_call().await?;
         let action = async |in_force: &InForce| {
+            if let Some(feature) = change.later_feature() {
+                in_force.check_admission_level(feature)?;
+            }
             let now = client.signed_status().await?.record().state_time;
             payload(change, in_force, now, client.reporter())
         };
@@ -140,6 +147,64 @@ async fn freeze(
     Ok(Answered { answer, next })
 }
 
+/// Freezes a change to the organism, unless this subject's intent for the same change still waits. So a command that was
+/// cut off can be repeated.
+///
+/// # Errors
+/// [`Failure`], also if the journal refuses the change.
+pub async fn propose_once(
+    client: &Client,
+    payload: ActionPayload,
+) -> Result<IntentDigest, Failure> {
+    let (signer, in_force) = client.signer().await?;
+    let live = client
+        .ask(async |left| client.nodes.intents(left).await)
+        .await?
+        .intents;
+    let is_similar = |it: &&v1::LiveIntent| {
+        it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word()
+    };
+    let digests = live
+        .iter()
+        .filter(is_similar)
+        .filter_map(|it| it.intent_digest[..].try_into().ok());
+    for digest in digests.map(|it| IntentDigest(Digest(it))) {
+        let intent = fetch_intent(client, digest).await?;
+        if intent.payload == payload && intent.autonomy_epoch == in_force.epoch.autonomy_epoch {
+            return Ok(digest);
+        }
+    }
+    for text in deciders::notes(&in_force, &payload) {
+        client.reporter().notice(text);
+    }
+    let proposal = intent::proposal(&signer, &in_force, payload, None, 0)?;
+    let (request, ttl) = (Request::unrepeatable(), Terms::default().ttl);
+    match intent::submit(client, &signer, proposal, &request, ttl)
+        .await?
+        .accepted()
+        .map_err(refused)?
+    {
+        Accepted::Frozen(digest) => Ok(digest),
+        other => Err(unexpected_answer(&other)),
+    }
+}
+
+/// Waits until a proposed change is in force.
+///
+/// # Errors
+/// [`Failure`] if the intent ends, or if the time is up. In that case the intent still waits.
+pub async fn await_change(
+    client: &Client,
+    intent: IntentDigest,
+    until: Monotonic,
+) -> Result<(), Failure> {
+    Watch::new(client, intent)
+        .await?
+        .await_effect(until)
+        .await
+        .map(drop)
+}
+
 /// Who decides the frozen intent, according to the journal.
 async fn variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVariant, Failure> {
     let absent = || CallError::Absent(format!("the freeze of {digest}"));
@@ -173,9 +238,18 @@ fn payload(
             replaces_optional: it.replaces,
         })),
         Change::DemoteGrant(id, tier) => grant(GrantPayload::Demote(*id, *tier)),
+        Change::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
+        Change::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
+        Change::ScopeSubject(name, scopes) => subject(SubjectPayload::Rotate(ClientIdentityV1 {
+            scopes: scopes.clone(),
+            admission_optional: None,
+            ..find_subject(in_force, name)?.clone()
+        })),
         Change::RevokeGrant(id) => grant(GrantPayload::Revoke(*id)),
         Change::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
-        Change::RotateSubject(it) => subject(SubjectPayload::Rotate(rotated(it, in_force, now)?)),
+        Change::RotateSubject(it) => subject(SubjectPayload::Rotate(
+            it.record(Some(find_subject(in_force, &it.subject)?), now),
+        )),
         Change::RevokeSubject(id) => subject(SubjectPayload::Revoke(id.clone())),
         Change::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
         Change::RotateKey(id, file) => key(KeyPayload::Rotate(*id, key_record(file)?)),
@@ -228,11 +302,12 @@ fn activation(
     })
 }
 
-fn rotated(new: &Subject, in_force: &InForce, now: u64) -> Result<ClientIdentityV1, Failure> {
-    let mut subjects = in_force.subjects.iter();
-    let current = subjects.find(|it| it.subject_id == new.subject);
-    let current = current.ok_or_else(|| usage(&format!("no subject is named {}", new.subject)))?;
-    Ok(new.record(Some(current), now))
+fn find_subject<'a>(
+    in_force: &'a InForce,
+    name: &SubjectId,
+) -> Result<&'a ClientIdentityV1, Failure> {
+    let found = in_force.subjects.iter().find(|it| it.subject_id == *name);
+    found.ok_or_else(|| usage(&format!("no subject is named {name}")))
 }
 
 fn text(what: &str, value: &str) -> Result<Text, Failure> {
@@ -263,6 +338,7 @@ fn promoted(
             promotion_receipt_id: Digest::ZERO,
             issued_at: now,
             expires_at,
+            restorable_tier_optional: None,
             ..old.clone()
         });
     }
@@ -299,6 +375,8 @@ fn promoted(
         constitution_epoch: in_force.constitution.constitution_epoch,
         autonomy_epoch: AutonomyEpoch(in_force.epoch.autonomy_epoch.0 + 1),
         delegate_subject_ids: Vec::new(),
+        daily_budget_optional: promotion.daily_budget,
+        restorable_tier_optional: None,
     })
 }
 

@@ -2,6 +2,7 @@
 
 mod backup;
 mod certificates;
+mod ends;
 mod hints;
 mod outages;
 mod pins;
@@ -61,6 +62,17 @@ async fn of_all(client: &Client) -> Result<Status, Failure> {
     Ok(report)
 }
 
+impl Status {
+    /// The latest state time that a node reports.
+    pub fn state_time(&self) -> u64 {
+        self.nodes
+            .iter()
+            .map(|it| it.state_time_ms.0)
+            .max()
+            .unwrap_or_default()
+    }
+}
+
 /// Adds the age of the last backup, and what operators should do next.
 async fn add_backup_and_hints(client: &Client, report: &mut Status) {
     let backup = match client.backup() {
@@ -82,23 +94,30 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) {
     };
     let roster = client.rosters().roster();
     let answering = roster.voters().filter(answers).count();
-    let mut grounds = Vec::new();
-    if report.begun_by.is_some() && answering > 0 {
-        let within = client.left().min(NODE_TIMEOUT);
-        let governance = client.nodes.governance(within).await.ok();
-        let in_force = governance.and_then(|it| InForce::read(&it).ok());
-        grounds = in_force.map(|it| it.grounds).unwrap_or_default();
+    let mut in_force = None;
+    if answering > 0 {
+        let governance = client
+            .nodes
+            .governance(client.left().min(NODE_TIMEOUT))
+            .await
+            .ok();
+        in_force = governance.and_then(|it| InForce::read(&it).ok());
     }
     let situation = hints::Situation {
         voters: roster.voters().count(),
         answering,
         history: report.history.0,
         begun_by: report.begun_by.map(|it| it.0),
-        grounds: &grounds,
+        grounds: in_force.as_ref().map_or(&[], |it| &it.grounds),
         folder: client.backup().map(|it| it.display().to_string()),
         backed_up: backup.map(|it| it.checkpoint.origin.history),
     };
     report.hints = situation.hints();
+    if let Some(in_force) = &in_force {
+        report
+            .hints
+            .extend(ends::hints(in_force, report.state_time()));
+    }
 }
 
 /// What the nodes alone report, without digests of their state. Cheap enough to ask every second.

@@ -28,7 +28,7 @@ use redlatch_proto::v1;
 use redlatch_terminal::Common;
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;
-use redlatch_types::records::AuthorityVariant;
+use redlatch_types::records::{AuthorityVariant, AutonomyGrantV1};
 use tokio::sync::watch::Sender;
 
 use missions::ListedMission;
@@ -63,6 +63,8 @@ pub(crate) struct LiveView {
     pub(crate) intents: Vec<v1::LiveIntent>,
     /// The live missions. `None` if no node has listed them.
     pub(crate) missions: Option<Vec<ListedMission>>,
+    /// The grants that need a renewal, each with its number of committed actions. At most a minute old.
+    pub(crate) running_out: Vec<(AutonomyGrantV1, u64)>,
     /// The latest decisions and ends, the latest first.
     pub(crate) recent: VecDeque<RecentEvent>,
     /// The owner of the console's key. `None` if no person owns it.
@@ -251,6 +253,11 @@ impl Reader {
             return Err(Failure::new(ExitCode::Unavailable, "no node answers"));
         }
         view.status = report;
+        let (grants, now) = (self.rules.grants.iter(), view.status.state_time());
+        view.running_out = grants
+            .filter(|(it, committed)| it.is_running_out(*committed, now))
+            .cloned()
+            .collect();
         view.intents = intents?.intents;
         self.read_leaves(view).await
     }
@@ -293,6 +300,7 @@ impl Reader {
             EventView::Aborted { intent, .. } => ("aborted", Some(intent), String::new()),
             EventView::Withdrawn { intent, .. } => ("withdrawn", Some(intent), String::new()),
             EventView::Declined { intent, .. } => ("declined", Some(intent), String::new()),
+            EventView::Voided { intent, .. } => ("voided", Some(intent), String::new()),
             EventView::RedLatched { ground, .. } => ("stopped", None, ground),
             EventView::GroundsReset { grounds } => ("reopened", None, grounds),
             _ => return,

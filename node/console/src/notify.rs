@@ -1,5 +1,5 @@
 //! Tells people that something needs them: a signed message to a webhook for each approval and each mission that waits
-//! for persons, and for each RED that the journal has latched.
+//! for persons, for each RED that the journal has latched, and for each grant that runs out.
 //!
 //! ```text
 //!   LiveView ─▶ new events ─▶ Queue ─▶ POST, signed ─▶ 2xx: done
@@ -28,6 +28,7 @@ use redlatch_model::view;
 use redlatch_proto::v1;
 use redlatch_terminal::output::{self, note};
 use redlatch_types::MissionNumber;
+use redlatch_types::records::AutonomyGrantV1;
 use serde::Serialize;
 use sha2::Sha256;
 use tokio::sync::watch;
@@ -45,7 +46,7 @@ const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 /// Options for the webhook that gets notifications.
 #[derive(Args, Clone, Debug)]
 pub(super) struct NotifySettings {
-    /// Webhook that gets a message when an approval or a mission waits for persons, or a RED latches: https://…
+    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches or a grant runs out: https://…
     #[arg(long, value_name = "URL", requires = "notify_secret")]
     notify: Option<String>,
     /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64.
@@ -101,6 +102,17 @@ struct WaitingMission<'a> {
     next: &'a str,
     /// Who can do that.
     persons: &'a [String],
+    link: String,
+}
+
+/// The data of `grant.running_out`.
+#[derive(Serialize)]
+struct EndingGrant<'a> {
+    grant: String,
+    subject: &'a str,
+    /// Number of actions that are left, as text.
+    left: String,
+    expires_at: String,
     link: String,
 }
 
@@ -255,7 +267,26 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
         let body = || mission_body(&number, mission, origin);
         is_full |= queue.add(id, false, body, now);
     }
+    for (grant, committed) in &shown.running_out {
+        let body = || grant_body(grant, *committed, origin);
+        is_full |= queue.add(format!("grant-{}", grant.id()), false, body, now);
+    }
     is_full
+}
+
+fn grant_body(grant: &AutonomyGrantV1, committed: u64, origin: &str) -> Vec<u8> {
+    let data = EndingGrant {
+        grant: grant.id().to_string(),
+        subject: grant.subject_id.as_str(),
+        left: grant.budget.saturating_sub(committed).to_string(),
+        expires_at: output::time(grant.expires_at),
+        link: format!("{origin}/"),
+    };
+    let sentence = format!(
+        "a grant of {} runs out, with {} actions left until {}",
+        data.subject, data.left, data.expires_at
+    );
+    body("grant.running_out", chat_text(&sentence, &data.link), data)
 }
 
 fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use redlatch_link::exit::{ExitCode, Failure};
-use redlatch_link::nodes::{self, Nodes, rosters};
+use redlatch_link::nodes::{Nodes, rosters};
 use redlatch_link::transport::Dialer;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::RosterV1;
@@ -108,7 +108,8 @@ impl Gate {
     pub async fn catch_up(&mut self) -> Result<(), Failure> {
         match self.follow().await {
             Err(failure) if is_permanent(failure.code) => Err(failure),
-            Ok(_) | Err(_) => Ok(()),
+            Ok(_) => Ok(()),
+            Err(_) => self.check_addresses(),
         }
     }
 
@@ -140,7 +141,25 @@ impl Gate {
         if let Some(first) = &update.first {
             self.roster_view.nodes.prefer_node(first);
         }
+        self.check_addresses()?;
         Ok(update.taken > 0)
+    }
+
+    /// Every voter needs an address, because a missing one could be the only node that knows of a RED.
+    /// The stored roster may still name nodes that have left, so this is checked after following.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the first voter without one.
+    pub fn check_addresses(&self) -> Result<(), Failure> {
+        let view = &self.roster_view;
+        let has_address = |name: &String| view.nodes.members().any(|it| it.name == *name);
+        match view.voters.keys().find(|name| !has_address(name)) {
+            None => Ok(()),
+            Some(missing) => Err(gate_config_error(&format!(
+                "`nodes.{missing}` is not set; the gate asks every voter of roster {}",
+                self.roster().roster_epoch
+            ))),
+        }
     }
 
     /// Organism, repository and subject of the gate.
@@ -182,29 +201,13 @@ fn roster_view(parts: &GateParts, rosters: &RosterChain) -> Result<RosterView, F
         .map_err(|what| gate_config_error(&what))?;
     Ok(RosterView {
         policy,
-        nodes: Nodes::new(&parts.dialer, &nodes::members(roster, &parts.nodes))?,
+        nodes: Nodes::of_roster(&parts.dialer, roster, &parts.nodes)?,
         hold_line,
-        voters: voters(roster, &parts.nodes)?,
+        voters: roster
+            .voters()
+            .map(|node| (node.name.to_string(), node.node_id))
+            .collect(),
     })
-}
-
-/// Returns the roster's voters. Every voter needs an address, because a missing one could be the
-/// only node that knows of a RED.
-fn voters(
-    roster: &RosterV1,
-    addresses: &BTreeMap<String, String>,
-) -> Result<BTreeMap<String, NodeId>, Failure> {
-    let voters: BTreeMap<String, NodeId> = roster
-        .voters()
-        .map(|node| (node.name.to_string(), node.node_id))
-        .collect();
-    match voters.keys().find(|name| !addresses.contains_key(*name)) {
-        Some(missing) => Err(gate_config_error(&format!(
-            "`nodes.{missing}` is not set; the gate asks every voter of roster {}",
-            roster.roster_epoch
-        ))),
-        None => Ok(voters),
-    }
 }
 
 /// An error in the gate's configuration.

@@ -168,8 +168,12 @@ impl Gate {
         judge(&beat, |scope| {
             covers_any_landing(scope, intent, &self.parts.identity.subject)
         })?;
-        let needs_intent =
-            |scope: &RedScope| matches!(scope, RedScope::Subject(_) | RedScope::Mission(_));
+        let needs_intent = |scope: &RedScope| {
+            matches!(
+                scope,
+                RedScope::Subject(_) | RedScope::Mission(_) | RedScope::Repository(_)
+            )
+        };
         Ok(PossibleHolds(
             beat.held.into_iter().filter(needs_intent).collect(),
         ))
@@ -233,7 +237,7 @@ fn covers_any_landing(scope: &RedScope, intent: IntentDigest, gate: &SubjectId) 
         RedScope::Subject(subject) => subject == gate,
         RedScope::ActionClass(class) => *class == ActionClass::Land,
         RedScope::Everything => true,
-        RedScope::Mission(_) => false,
+        RedScope::Mission(_) | RedScope::Repository(_) => false,
     }
 }
 

@@ -159,7 +159,7 @@ impl LoadedGate {
         };
         let roster = rosters.roster();
         let sentinel = Sentinel::new(&dialer, &config.sentinel, roster, &identity.repository)?;
-        let gate = Gate::new(GateParts {
+        let mut gate = Gate::new(GateParts {
             identity,
             key,
             dialer,
@@ -177,6 +177,9 @@ impl LoadedGate {
                 genesis: genesis.clone(),
             }),
         })?;
+        if gate.check_addresses().is_err() {
+            gate.catch_up().await?;
+        }
         Ok(LoadedGate {
             gate,
             credentials,
@@ -268,7 +271,7 @@ async fn learn_subjects(
     let followed = follow_rosters(config, genesis, dialer, rosters).await;
     followed.map_err(unknown)?;
     let roster = rosters.roster();
-    let nodes = Nodes::new(dialer, &nodes::members(roster, &config.nodes))?;
+    let nodes = Nodes::of_roster(dialer, roster, &config.nodes)?;
     let voters: Vec<&str> = roster.voters().map(|it| it.name.as_str()).collect();
     let (names, within) = (
         voters.iter().copied(),

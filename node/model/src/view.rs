@@ -14,8 +14,8 @@ use redlatch_proto::v1;
 use redlatch_types::event::Ground;
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, RedScope, ScopeState,
-    SovereignActionIntentV1, StatusV1,
+    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, RedScope, RepositoryV1,
+    ScopeState, SovereignActionIntentV1, StatusV1,
 };
 use redlatch_types::{
     Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, Refusal, SubjectId,
@@ -134,6 +134,13 @@ pub fn has_target(authority: &Authority, scope: &RedScope) -> bool {
     let is_live = |id: &MissionId| id.number().and_then(|it| authority.mission(it)).is_some();
     match scope {
         RedScope::ActionClass(_) | RedScope::Everything => true,
+        RedScope::Repository(name) => {
+            let mut subjects = authority
+                .governance
+                .iter()
+                .flat_map(|it| it.subjects.values());
+            subjects.any(|it| it.scopes.contains(name))
+        }
         RedScope::Subject(subject) if is_enrolled(subject) => true,
         RedScope::Intent(digest) => authority.intents.contains_key(digest),
         RedScope::Mission(id) if is_live(id) => true,
@@ -400,6 +407,7 @@ fn describe_scopes(scopes: &[RedScope]) -> String {
             RedScope::Subject(subject) => format!("subject {subject}"),
             RedScope::ActionClass(class) => format!("action class {class}"),
             RedScope::Everything => "everything".to_owned(),
+            RedScope::Repository(name) => format!("repository {name}"),
         })
         .collect();
     words.join(", ")
@@ -411,6 +419,8 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
     let grounds = authority.grounds.values();
     let grants = governance.grants.values();
     let keys = governance.human_keys.values();
+    let repositories = governance.repositories.clone().into_iter();
+    let repositories = repositories.map(|(name, url)| RepositoryV1 { name, url });
     Some(v1::GovernanceResponse {
         kernel: governance.kernel.to_canonical(),
         constitution: governance.constitution.to_canonical(),
@@ -425,6 +435,7 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
             .map(|it| v1::GrantInForce {
                 grant: it.grant.to_canonical(),
                 committed: it.committed,
+                committed_today: it.committed_today(authority.clock.state_time),
             })
             .collect(),
         human_keys: keys.map(|it| it.key.to_canonical()).collect(),
@@ -432,7 +443,20 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
         feature_level: governance.feature_level,
         root_acts: governance.root_acts,
         outbox_root: authority.outbox.root.map(|root| root.0.to_vec()),
+        repositories: repositories.map(|it| it.to_canonical()).collect(),
     })
+}
+
+/// Number of grants that need a renewal.
+pub fn grants_running_out(authority: &Authority) -> usize {
+    let grants = authority
+        .governance
+        .iter()
+        .flat_map(|it| it.grants.values());
+    let now = authority.clock.state_time;
+    grants
+        .filter(|it| it.grant.is_running_out(it.committed, now))
+        .count()
 }
 
 /// Number of persons who must approve a human decision.

@@ -217,6 +217,8 @@ fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
                 public_key_package_digest: key.public_key_package_digest,
             }),
             root_acts: governance.root_acts,
+            admitted: BTreeMap::new(),
+            repositories: BTreeMap::new(),
         })
     })?;
     Terms::in_force(&in_force).ok()
@@ -237,7 +239,7 @@ async fn public_key_package(
     loop {
         let asked = parties
             .voters()
-            .map(|it| async { (it.clone(), parties.fetch_status(it).await) });
+            .map(|it| async move { (it.clone(), parties.fetch_status(&it).await) });
         let statuses: BTreeMap<VerifierId, VerifierStatus> =
             join_all(asked).await.into_iter().collect();
         let ready = statuses.values().filter_map(|it| match it {

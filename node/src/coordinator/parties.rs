@@ -3,12 +3,12 @@
 //! heads.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_ballot::messages::PublicKeyPackageV1;
-use redlatch_link::transport::{Dialer, Link, TransportError};
+use redlatch_link::transport::{Dialer, Link, Service, TransportError};
 use redlatch_link::world::Monotonic;
 use redlatch_link::{PeerIdentity, Role, client_type, world};
 pub use redlatch_model::settings::PartyAddresses;
@@ -81,14 +81,45 @@ pub(super) enum VerifierRequest {
 
 /// Clients for the verifiers and the sentinel. They connect when they are first used.
 pub(crate) struct PartyClients {
-    voters: BTreeMap<VerifierId, VerifierConnection>,
+    dialer: Dialer,
+    /// The configured addresses of verifiers.
+    configured: BTreeMap<String, String>,
+    verifiers: Mutex<BTreeMap<VerifierId, VerifierLinks>>,
     /// The last package of the quorum's public keys that enough verifiers reported.
     package: Mutex<Option<PublicKeyPackageV1>>,
     sentinel: Option<(Link, SentinelConnection)>,
-    /// A second connection to each party, on which a probe never waits behind ballots.
-    probes: BTreeMap<Party, Link>,
+    /// A second connection to the sentinel, on which a probe never waits behind verdicts.
+    sentinel_probe: Option<Link>,
     /// When each party has last answered in a ballot.
     answered: Mutex<BTreeMap<Party, Monotonic>>,
+}
+
+/// The connections to one verifier.
+struct VerifierLinks {
+    address: String,
+    client: VerifierConnection,
+    /// A probe never waits behind ballots on this one.
+    probe: Link,
+}
+
+impl VerifierLinks {
+    fn new(
+        dialer: &Dialer,
+        name: &str,
+        address: &str,
+    ) -> Result<(VerifierId, VerifierLinks), TransportError> {
+        let verifier = name
+            .parse()
+            .map_err(|_| TransportError::NotAnAddress(format!("verifiers.{name}")))?;
+        let connect = || link(dialer, Role::Verifier, name, address);
+        let link = connect()?;
+        let links = VerifierLinks {
+            address: address.to_owned(),
+            client: VerifierClient::with_interceptor(link.channel(), link.interceptor()),
+            probe: connect()?,
+        };
+        Ok((verifier, links))
+    }
 }
 
 /// A party that a decision needs.
@@ -108,47 +139,61 @@ impl PartyClients {
         roster: &RosterV1,
         addresses: &PartyAddresses,
     ) -> Result<PartyClients, TransportError> {
-        let (mut voters, mut probes) = (BTreeMap::new(), BTreeMap::new());
-        for (name, address) in &addresses.verifiers {
-            // A replacement may have a name that the current roster does not contain.
-            let verifier: VerifierId = name
-                .parse()
-                .map_err(|_| TransportError::NotAnAddress(format!("verifiers.{name}")))?;
-            let connect = || link(dialer, Role::Verifier, name, address);
-            probes.insert(Party::Verifier(verifier.clone()), connect()?);
-            let link = connect()?;
-            let client = VerifierClient::with_interceptor(link.channel(), link.interceptor());
-            voters.insert(verifier, client);
-        }
-        let sentinel = match &addresses.sentinel {
-            None => None,
-            Some(address) => {
-                let connect = || {
-                    link(
-                        dialer,
-                        Role::Sentinel,
-                        roster.sentinel.name.as_str(),
-                        address,
-                    )
-                };
-                probes.insert(Party::Sentinel, connect()?);
-                let link = connect()?;
-                let client = SentinelClient::with_interceptor(link.channel(), link.interceptor());
-                Some((link, client))
-            }
+        // A replacement may have a name that the current roster does not contain.
+        let verifiers = addresses.verifiers.iter();
+        let verifiers = verifiers.map(|(name, address)| VerifierLinks::new(dialer, name, address));
+        let name = roster.sentinel.name.as_str();
+        let connect = || {
+            let address = addresses.sentinel.as_ref();
+            address
+                .map(|it| link(dialer, Role::Sentinel, name, it))
+                .transpose()
         };
+        let sentinel = connect()?.map(|link| {
+            let client = SentinelClient::with_interceptor(link.channel(), link.interceptor());
+            (link, client)
+        });
         Ok(PartyClients {
-            voters,
+            dialer: dialer.clone(),
+            configured: addresses.verifiers.clone(),
+            verifiers: Mutex::new(verifiers.collect::<Result<_, _>>()?),
             package: Mutex::default(),
             sentinel,
-            probes,
+            sentinel_probe: connect()?,
             answered: Mutex::default(),
         })
     }
 
+    /// Calls the verifiers of this roster from now on, and forgets the others.
+    pub(crate) fn follow(&self, roster: &RosterV1) {
+        let mut addresses = self
+            .dialer
+            .directory()
+            .addresses(Service::Verifier, &self.configured);
+        addresses.retain(|name, _| roster.has_seat(name));
+        let mut verifiers = self.verifiers();
+        verifiers.retain(|id, links| addresses.get(id.as_str()) == Some(&links.address));
+        addresses.retain(|name, _| verifiers.keys().all(|id| id.as_str() != name));
+        let new = addresses
+            .iter()
+            .filter_map(|(name, it)| VerifierLinks::new(&self.dialer, name, it).ok());
+        verifiers.extend(new);
+    }
+
     /// The verifiers with an address.
-    pub(crate) fn voters(&self) -> impl Iterator<Item = &VerifierId> {
-        self.voters.keys()
+    pub(crate) fn voters(&self) -> impl Iterator<Item = VerifierId> + use<> {
+        let voters: Vec<VerifierId> = self.verifiers().keys().cloned().collect();
+        voters.into_iter()
+    }
+
+    fn verifiers(&self) -> MutexGuard<'_, BTreeMap<VerifierId, VerifierLinks>> {
+        self.verifiers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn client(&self, verifier: &VerifierId) -> Option<VerifierConnection> {
+        self.verifiers().get(verifier).map(|it| it.client.clone())
     }
 
     /// The remembered public key package, if it has this digest.
@@ -164,10 +209,9 @@ impl PartyClients {
 
     /// Whether a verifier can vote now, and with which key.
     pub(super) async fn fetch_status(&self, verifier: &VerifierId) -> VerifierStatus {
-        let Some(client) = self.voters.get(verifier) else {
+        let Some(mut client) = self.client(verifier) else {
             return VerifierStatus::Silent;
         };
-        let mut client = client.clone();
         let call = world::timeout(READ_DEADLINE, client.key(v1::KeyRequest {})).await;
         let Ok(Ok(answer)) = call else {
             return VerifierStatus::Silent;
@@ -181,7 +225,11 @@ impl PartyClients {
     /// Whether a party answers a probe, or has answered in a ballot meanwhile. An overloaded party is slow for every
     /// leader, so it must not make the lead go round.
     pub(crate) async fn reaches(&self, party: &Party) -> bool {
-        let Some(link) = self.probes.get(party) else {
+        let probe = match party {
+            Party::Sentinel => self.sentinel_probe.clone(),
+            Party::Verifier(id) => self.verifiers().get(id).map(|it| it.probe.clone()),
+        };
+        let Some(link) = &probe else {
             return false;
         };
         let answers_probe = match party {
@@ -207,10 +255,9 @@ impl PartyClients {
 
     /// Makes one call to a verifier.
     pub(super) async fn ask(&self, verifier: &VerifierId, question: VerifierRequest) -> Response {
-        let Some(client) = self.voters.get(verifier) else {
+        let Some(mut client) = self.client(verifier) else {
             return Response::Silent;
         };
-        let mut client = client.clone();
         let call = async {
             match question {
                 VerifierRequest::Ballot(request) => client.ballot(request).await,
@@ -239,10 +286,9 @@ impl PartyClients {
     ) -> Response {
         use v1::advise_response::Result as Advice;
         use v1::voter_answer::Result as Wire;
-        let Some(client) = self.voters.get(verifier) else {
+        let Some(mut client) = self.client(verifier) else {
             return Response::Silent;
         };
-        let mut client = client.clone();
         let Ok(Ok(answer)) = world::timeout(VOTER_DEADLINE, client.advise(request)).await else {
             return Response::Silent;
         };
@@ -263,7 +309,7 @@ impl PartyClients {
         request: v1::WitnessRequest,
     ) -> Option<WitnessAnswer> {
         use v1::witness_response::Result as Wire;
-        let mut client = self.voters.get(witness)?.clone();
+        let mut client = self.client(witness)?;
         let call = world::timeout(WITNESS_DEADLINE, client.witness(request)).await;
         match call.ok()?.ok()?.into_inner().result? {
             Wire::Cosignature(line) => line.parse().ok().map(WitnessAnswer::Cosigned),
@@ -287,7 +333,7 @@ impl PartyClients {
 
     /// Asks a verifier to open its vote for a sheet that was decided without it.
     async fn open_late(&self, verifier: &VerifierId, sheet: &SealSheetV1) -> Option<Envelope> {
-        let mut client = self.voters.get(verifier)?.clone();
+        let mut client = self.client(verifier)?;
         let request = v1::OpenRequest {
             sheet: sheet.to_canonical(),
         };
@@ -304,7 +350,7 @@ impl PartyClients {
         verifier: &VerifierId,
         digest: &Digest,
     ) -> Option<FindingsV1> {
-        let mut client = self.voters.get(verifier)?.clone();
+        let mut client = self.client(verifier)?;
         let request = v1::FindingsRequest {
             digest: digest.0.to_vec(),
         };

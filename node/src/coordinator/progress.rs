@@ -370,6 +370,7 @@ mod tests {
             witness_key: PublicKey([2; 32]),
             builds_digest: Digest::ZERO,
             policy_digest: Digest::ZERO,
+            admission_optional: None,
         };
         let findings = FindingsV1 {
             intent_digest: intent(1),

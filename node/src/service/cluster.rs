@@ -144,6 +144,7 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
             .map(|head| head.note.to_string())
             .unwrap_or_default(),
         disk: disk_note(context, &metrics),
+        supported_level: context.feature_level,
         ..v1::ClusterResponse::default()
     };
     context

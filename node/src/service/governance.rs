@@ -1,6 +1,6 @@
 //! Answers which rules and parties are in force, and which feature level this build supports.
 
-use redlatch_link::Role;
+use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
@@ -8,16 +8,26 @@ use redlatch_types::records::FeatureSupportV1;
 use redlatch_types::{Canonical, Envelope};
 use tonic::Status;
 
-use super::{NodeContext, read};
+use super::{NodeContext, access, read};
 use crate::view;
 
 /// The rules and parties in force. The answer has no proof: a caller needs it only to write a
 /// proposal, which the journal checks.
 pub(super) async fn governance<E: Engine>(
     context: &NodeContext<E>,
+    caller: &PeerIdentity,
 ) -> Result<v1::GovernanceResponse, Status> {
     read::read_point(context).await?;
-    let in_force = context.raft.read(|state| view::in_force(&state.authority));
+    let in_force = context
+        .raft
+        .read(|state| match access::revoked(&state.authority, caller) {
+            // A revoked gate learns only that it is revoked.
+            Some(own) => Some(v1::GovernanceResponse {
+                subjects: vec![own.to_canonical()],
+                ..v1::GovernanceResponse::default()
+            }),
+            None => view::in_force(&state.authority),
+        });
     in_force.ok_or_else(no_genesis)
 }
 

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures::Stream;
+use redlatch_link::PeerIdentity;
 use redlatch_proto::v1::{JournalLeaf, JournalRequest};
 use redlatch_raft::engine::Engine;
 use redlatch_raft::machine::AppliedPosition;
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 use tonic::Status;
 
 use super::NodeContext;
+use super::access::{self, Access};
 use crate::answer;
 
 /// Most leaves that one read from disk returns.
@@ -23,6 +25,7 @@ pub(super) type Leaves = Pin<Box<dyn Stream<Item = Result<JournalLeaf, Status>> 
 
 struct LeafStream<E> {
     context: Arc<NodeContext<E>>,
+    caller: PeerIdentity,
     /// Position of the next leaf to read.
     next: u64,
     /// Whether to wait for new leaves at the end.
@@ -34,10 +37,15 @@ struct LeafStream<E> {
 }
 
 /// Leaves from the requested position on. With `follow` the stream continues until the caller
-/// disconnects.
-pub(super) fn leaves<E: Engine>(context: &Arc<NodeContext<E>>, request: &JournalRequest) -> Leaves {
+/// disconnects or is revoked.
+pub(super) fn leaves<E: Engine>(
+    context: &Arc<NodeContext<E>>,
+    caller: PeerIdentity,
+    request: &JournalRequest,
+) -> Leaves {
     let stream = LeafStream {
         context: Arc::clone(context),
+        caller,
         next: request.from,
         follow: request.follow,
         ready: VecDeque::new(),
@@ -76,6 +84,12 @@ impl<E: Engine> LeafStream<E> {
             .raft
             .leaves(self.next, self.next.saturating_add(LEAVES_PER_READ))
             .map_err(|fault| answer::storage_status(&fault))?;
+        // After the read, so that no leaf after a revocation is sent.
+        if !self.caller.role.is_fixed() {
+            self.context
+                .raft
+                .read(|state| access::check(&state.authority, &self.caller, Access::Enrolled))?;
+        }
         for leaf in leaves {
             self.ready.push_back(JournalLeaf {
                 position: self.next,

@@ -23,7 +23,7 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, IntentDigest, VerifierId};
 use tonic::Status;
 
-use super::{NodeContext, digest, read};
+use super::{NodeContext, digest, earlier, read};
 use crate::answer;
 use crate::coordinator::{counted_vote, unopened_vote};
 use crate::view::{self, persons_required};
@@ -67,6 +67,7 @@ pub(super) async fn progress<E: Engine>(
     };
     progress.stage = stage.to_owned();
     progress.notes.extend(support_note(context, &intent));
+    progress.notes.extend(earlier::notes(context, &intent)?);
     Ok(progress)
 }
 

@@ -172,13 +172,27 @@ impl Leaf {
         admission: &Admission,
         pins: &Pins,
     ) -> Result<PeerIdentity, NotAuthorised> {
-        if !self.usable_by(end) {
-            return Err(NotAuthorised::WrongUsage(end));
-        }
-        admission.check(&self.identity)?;
+        self.check_caller(end, admission)?;
         pins.check(&self.identity, &self.spki)?;
         Ok(self.identity)
     }
+
+    /// Checks usage and admission, for a key that needs no configured pin.
+    ///
+    /// # Errors
+    /// [`NotAuthorised`] with the first check that fails.
+    pub fn check_caller(&self, end: End, admission: &Admission) -> Result<(), NotAuthorised> {
+        if !self.usable_by(end) {
+            return Err(NotAuthorised::WrongUsage(end));
+        }
+        admission.check(&self.identity)
+    }
+}
+
+/// Whether a DER certificate is signed with its own key.
+pub fn is_self_signed(der: &[u8]) -> bool {
+    X509Certificate::from_der(der)
+        .is_ok_and(|(_, it)| it.issuer() == it.subject() && it.verify_signature(None).is_ok())
 }
 
 fn first_certificate(pem: &[u8]) -> Result<CertificateDer<'static>, NotAuthorised> {

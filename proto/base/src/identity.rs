@@ -8,6 +8,7 @@ use std::str::FromStr;
 
 use redlatch_types::OrganismId;
 use redlatch_types::limits::NAME_LEN_MAX;
+use redlatch_types::records::ActorKind;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const SCHEME: &str = "spiffe://";
@@ -58,6 +59,16 @@ impl Role {
             Role::Gate => "gate",
             Role::Operator => "operator",
             Role::Runner => "runner",
+        }
+    }
+
+    /// The role of a subject of this kind. Persons and agents share one.
+    pub const fn of_subject(kind: ActorKind) -> Role {
+        match kind {
+            ActorKind::Agent | ActorKind::Human => Role::Client,
+            ActorKind::Gate => Role::Gate,
+            ActorKind::Runner => Role::Runner,
+            ActorKind::Operator => Role::Operator,
         }
     }
 

@@ -13,8 +13,8 @@
 //! none. If a receipt of a node is invalid, the reader continues with the next node.
 //!
 //! The reader always applies leaves that change the [`Trust`]. After a proven change of the roster it continues with
-//! the nodes of the new roster, under their policy. It does not call a node without an address in the configuration,
-//! but the cosignatures of that node count.
+//! the nodes of the new roster, under their policy. It does not call a node without a configured or admitted
+//! address, but the cosignatures of that node count.
 //!
 //! The proof of some leaves (a reset, a roster) may have to wait for witnesses. The stop path does not wait for it: the
 //! reader *defers* such a leaf and reads on. Only a change of the governance in force waits, and only for earlier
@@ -48,6 +48,7 @@ use redlatch_types::policy::{NotMet, RequiredSigners};
 use redlatch_types::proven::NotProven;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::receipt::{Receipt, ReceiptError};
+use redlatch_types::records::ActorKind;
 use redlatch_types::{Canonical, IntentDigest};
 
 pub use catch_up::catch_up_and_check;
@@ -56,7 +57,7 @@ use deferred::{Deferred, DeferredKind};
 use history::HistorySearch;
 pub use trust::{Trust, TrustError, TrustV1};
 
-use crate::nodes::{self, CallError, Nodes};
+use crate::nodes::{CallError, Nodes};
 
 /// Timeout for the first leaf of an answer, and for each further leaf.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);
@@ -158,7 +159,8 @@ impl Follower {
         trust: Trust,
         next: u64,
     ) -> Result<Follower, TransportError> {
-        let nodes = nodes_of(dialer, addresses, &trust)?;
+        let nodes = Nodes::of_roster(dialer, &trust.in_force().roster, addresses)?;
+        learn_subjects(dialer, &trust);
         Ok(Follower {
             dialer: dialer.clone(),
             addresses: addresses.clone(),
@@ -387,8 +389,8 @@ impl Follower {
                 "the leaf begins another history of the journal".to_owned(),
             ));
         }
-        // A change may rest on an earlier deferred one. Autonomy epochs are independent of other changes.
-        let in_order = changes_governance && !matches!(event, Event::EpochPublished(_));
+        // A change may rest on an earlier deferred one.
+        let in_order = InForceV1::needs_order(&event);
         if in_order && self.deferred.blocks(leaf.position) {
             return Ok(LeafResult::Blocked);
         }
@@ -449,6 +451,7 @@ impl Follower {
             Ok(applied) => {
                 self.trust_changed = true;
                 self.rejected_change = FailureCount::default();
+                learn_subjects(&self.dialer, &self.trust);
                 if matches!(applied, Applied::Roster | Applied::Root) {
                     self.call_nodes_in_force();
                 }
@@ -468,11 +471,12 @@ impl Follower {
 
     /// Calls the nodes of the roster in force from now on.
     fn call_nodes_in_force(&mut self) {
-        match nodes_of(&self.dialer, &self.addresses, &self.trust) {
+        match Nodes::of_roster(&self.dialer, &self.trust.in_force().roster, &self.addresses) {
             Ok(nodes) => (self.reader, self.nodes) = (nodes.with_own_preference(), nodes),
             // No node of the new roster has an address here. The previous nodes may still answer.
             Err(error) => tracing::error!(%error, "cannot call the nodes of the new roster"),
         }
+        self.search.follow(&self.dialer, &self.addresses);
     }
 
     async fn prove(
@@ -534,13 +538,13 @@ fn misbehaved(what: String) -> CallError {
     }
 }
 
-/// The nodes of the roster in force that have an address.
-fn nodes_of(
-    dialer: &Dialer,
-    addresses: &BTreeMap<String, String>,
-    trust: &Trust,
-) -> Result<Nodes, TransportError> {
-    Nodes::new(dialer, &nodes::members(&trust.in_force().roster, addresses))
+/// Lets the admitted subjects connect to this process. A revoked gate still needs the actuator for its rollbacks.
+fn learn_subjects(dialer: &Dialer, trust: &Trust) {
+    let admitted = trust.in_force().admitted.iter();
+    let current = admitted.filter(|(_, it)| !it.is_revoked || it.kind == ActorKind::Gate);
+    dialer
+        .directory()
+        .learn_subjects(current.map(|(id, it)| (id, *it)));
 }
 
 /// Returns the key under which every node indexes the leaf that froze an intent.

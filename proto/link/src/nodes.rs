@@ -37,12 +37,12 @@ use std::time::Duration;
 
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::identity::{PeerIdentity, Role};
-use redlatch_base::transport::{Dialer, Link, NotTrusted, TransportError};
+use redlatch_base::transport::{Dialer, Link, NotTrusted, Service, TransportError};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::RequiredSigners;
-use redlatch_types::records::{RollbackOrderV1, StatusV1};
+use redlatch_types::records::{RollbackOrderV1, RosterV1, StatusV1};
 use redlatch_types::{
     Canonical, Digest, Envelope, EventId, IntentDigest, OrganismId, PublicKey, Refusal, ResourceId,
     Signed, SubjectId,
@@ -226,6 +226,28 @@ impl Nodes {
             peers,
             preferred: AtomicUsize::new(0),
         })))
+    }
+
+    /// Creates a link to every node of a proven roster that has a configured or an admitted address. If none has one,
+    /// they have all left, and the nodes of the latest known roster take their place.
+    ///
+    /// # Errors
+    /// As from [`Nodes::new`].
+    pub fn of_roster(
+        dialer: &Dialer,
+        roster: &RosterV1,
+        configured: &BTreeMap<String, String>,
+    ) -> Result<Nodes, TransportError> {
+        let directory = dialer.directory();
+        directory.learn_roster(roster);
+        let addresses = directory.addresses(Service::Node, configured);
+        let mut found = members(roster, &addresses);
+        if found.is_empty()
+            && let Some(latest) = directory.roster()
+        {
+            found = members(&latest, &addresses);
+        }
+        Nodes::new(dialer, &found)
     }
 
     /// The members, in the order they were given.
@@ -670,10 +692,7 @@ impl Nodes {
 }
 
 /// The members of a roster with their configured addresses. Nodes without an address are left out.
-pub fn members(
-    roster: &redlatch_types::records::RosterV1,
-    addresses: &BTreeMap<String, String>,
-) -> Vec<Member> {
+pub fn members(roster: &RosterV1, addresses: &BTreeMap<String, String>) -> Vec<Member> {
     let member = |node: &redlatch_types::records::RosterNode| {
         let address = addresses.get(node.name.as_str())?.clone();
         Some(Member {

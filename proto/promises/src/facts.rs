@@ -142,6 +142,8 @@ fn covering_scopes(digest: IntentDigest, intent: &SovereignActionIntentV1) -> BT
     scopes.insert(RedScope::Intent(digest));
     scopes.insert(RedScope::ActionClass(intent.action));
     scopes.insert(RedScope::Everything);
+    let repository = intent.payload.resource().realm().parse();
+    scopes.extend(repository.ok().map(RedScope::Repository));
     scopes.extend(intent.mission_id_optional.clone().map(RedScope::Mission));
     scopes
 }

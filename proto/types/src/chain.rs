@@ -170,6 +170,8 @@ impl TrustedRoster {
             GovernanceChange::Constitution(_)
             | GovernanceChange::KeyActivated(..)
             | GovernanceChange::KeyVoided(_)
+            | GovernanceChange::Subject(..)
+            | GovernanceChange::Repository(_)
             | GovernanceChange::Epoch(_) => Err(BadLink::NotARosterChange),
         }
     }

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use crate::bytes::Bytes;
 use crate::ids::{CapabilityId, IntentDigest, TickNumber, TransactionId};
 use crate::records::{
-    AbortReason, HumanApprovalV1, HumanDeclineV1, MissionAnswerV1, MissionReadingV1,
+    AbortReason, HumanApprovalV1, HumanDeclineV1, MissionAnswerV1, MissionReadingV1, RosterV1,
     SafetyActionIntentV1, SealSheetV1,
 };
 use crate::sign::Envelope;
@@ -139,6 +139,10 @@ commands! {
     /// Record a person's answer about a mission. Signed by the person's authenticator.
     #[n(32)]
     AnswerMission(#[n(0)] Box<MissionAnswerV1>),
+    /// Make the next step of a node's joining that persons have decided. Contains the roster after
+    /// the step.
+    #[n(33)]
+    AdvanceRoster(#[n(0)] Box<RosterV1>),
 }
 
 /// The first byte of an enum in canonical CBOR: an array of two, which begins with the variant's

@@ -12,20 +12,23 @@ use minicbor::{Decode, Encode};
 use crate::bytes::{Bytes, Digest, PublicKey};
 use crate::ids::{
     AutonomyEpoch, CapabilityId, ChallengeId, EventId, GrantId, GroundNumber, IntentDigest,
-    KeyEpoch, LatchNumber, MarkerNumber, MissionNumber, NodeId, OutboxEpoch, RosterEpoch,
-    SubjectId, TickNumber, TransactionId,
+    KeyEpoch, LatchNumber, MarkerNumber, OutboxEpoch, RosterEpoch, SubjectId, TickNumber,
+    TransactionId,
 };
 use crate::records::{
-    AbortReason, AuthorityDecisionV1, AutonomyActivationReceiptV1, AutonomyCapabilityV1,
-    AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1,
-    ConstitutionV1, GenesisV1, HumanApprovalV1, HumanDecisionV1, HumanDeclineV1, HumanKeyV1,
-    MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1,
-    PositiveAuthorityTransactionV1, RecoveryV1, RedLatchReceiptV1, RedScope, RollbackOrderV1,
-    RootActV1, RosterV1, SafetyActionIntentV1, SafetyCapabilityV1, SafetyMarkerV1, SealSheetV1,
-    SovereignActionIntentV1, Text,
+    AbortReason, AdmissionV1, AuthorityDecisionV1, AutonomyActivationReceiptV1,
+    AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1,
+    CommitMarkerV1, ConstitutionV1, GenesisV1, HumanApprovalV1, HumanDecisionV1, HumanDeclineV1,
+    HumanKeyV1, MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1,
+    PositiveAuthorityTransactionV1, RecoveryV1, RedLatchReceiptV1, RedScope, RepositoryV1,
+    RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1, SafetyCapabilityV1, SafetyMarkerV1,
+    SealSheetV1, SovereignActionIntentV1, Text,
 };
 use crate::refusal::Refusal;
 use crate::sign::Envelope;
+
+mod reply;
+pub use reply::{Accepted, Reply};
 
 /// The client command that an event answers. The journal remembers it until `expires_at`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -327,6 +330,12 @@ pub enum Event {
     /// People can read the records of this many ended missions, in the order of their ends.
     #[n(46)]
     MissionsRecorded(#[n(0)] u64, #[n(1)] Box<Origination>),
+    /// The intent ended, because the activation of this transaction has ended its epoch.
+    #[n(47)]
+    Voided(#[n(0)] IntentDigest, #[n(1)] TransactionId),
+    /// Persons have added a repository.
+    #[n(48)]
+    RepositoryAdded(#[n(0)] Box<RepositoryV1>),
 }
 
 /// Body of [`Event::Authorized`].
@@ -427,6 +436,10 @@ pub(crate) enum GovernanceChange<'a> {
     Epoch(AutonomyEpoch),
     /// The offline root signed this act.
     RootAct(&'a RootActV1, &'a Envelope),
+    /// This subject has this admission.
+    Subject(&'a ClientIdentityV1, &'a AdmissionV1),
+    /// Persons have added this repository.
+    Repository(&'a RepositoryV1),
 }
 
 impl Event {
@@ -479,6 +492,8 @@ impl Event {
             Event::Declined(..) => "declined",
             Event::Mission(..) => "mission",
             Event::MissionsRecorded(..) => "missions_recorded",
+            Event::Voided(..) => "voided",
+            Event::RepositoryAdded(..) => "repository_added",
         }
     }
 
@@ -529,6 +544,7 @@ impl Event {
             | Event::GroundsReset(..)
             | Event::RosterChanged(..)
             | Event::NodeRejoined(..)
+            | Event::RepositoryAdded(..)
             | Event::ConstitutionAmended(..) => SigningClass::WidensTrust,
             Event::RedLatched(..)
             | Event::GrantRevoked(..)
@@ -565,6 +581,7 @@ impl Event {
             | Event::DeclineRecorded(..)
             | Event::Declined(..)
             | Event::Mission(..)
+            | Event::Voided(..)
             | Event::MissionsRecorded(..) => SigningClass::Record,
         }
     }
@@ -577,6 +594,8 @@ impl Event {
             GovernanceChange::Constitution(_)
             | GovernanceChange::KeyActivated(..)
             | GovernanceChange::KeyVoided(_)
+            | GovernanceChange::Subject(..)
+            | GovernanceChange::Repository(_)
             | GovernanceChange::Epoch(_) => None,
         }
     }
@@ -602,6 +621,10 @@ impl Event {
             Event::QuorumKeyVoided(epoch) => GovernanceChange::KeyVoided(*epoch),
             Event::EpochPublished(epoch) => GovernanceChange::Epoch(epoch.autonomy_epoch),
             Event::RootActed(act, _, envelope) => GovernanceChange::RootAct(act, envelope),
+            Event::SubjectChanged(it) => {
+                GovernanceChange::Subject(it, it.admission_optional.as_ref()?)
+            }
+            Event::RepositoryAdded(it) => GovernanceChange::Repository(it),
             Event::Bootstrapped(..)
             | Event::Ticked(..)
             | Event::Frozen(..)
@@ -628,7 +651,6 @@ impl Event {
             | Event::ChallengeIssued(..)
             | Event::Activated(..)
             | Event::GrantGiven(..)
-            | Event::SubjectChanged(..)
             | Event::HumanKeyChanged(..)
             | Event::GroundsReset(..)
             | Event::FeatureLevelRaised(..)
@@ -640,131 +662,9 @@ impl Event {
             | Event::DeclineRecorded(..)
             | Event::Declined(..)
             | Event::Mission(..)
+            | Event::Voided(..)
             | Event::MissionsRecorded(..) => return None,
         })
-    }
-}
-
-/// The outcome of an accepted command. A repeated command gets the same answer.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum Accepted {
-    /// The organism started.
-    #[n(1)]
-    Bootstrapped,
-    /// State time has this value.
-    #[n(2)]
-    Ticked(#[n(0)] TickNumber, #[n(1)] u64),
-    /// The quorum has this key epoch.
-    #[n(3)]
-    QuorumKeyActivated(#[n(0)] KeyEpoch),
-    /// The intent has this digest.
-    #[n(4)]
-    Frozen(#[n(0)] IntentDigest),
-    /// The capability has this id.
-    #[n(5)]
-    Authorized(#[n(0)] CapabilityId),
-    /// The transaction has this id.
-    #[n(6)]
-    Prepared(#[n(0)] TransactionId),
-    /// The marker has this number.
-    #[n(7)]
-    Committed(#[n(0)] MarkerNumber),
-    /// The transaction has ended.
-    #[n(8)]
-    Aborted(#[n(0)] TransactionId),
-    /// The intent is withdrawn.
-    #[n(9)]
-    Withdrawn(#[n(0)] IntentDigest),
-    /// The effect is claimed under this fencing number.
-    #[n(10)]
-    EffectClaimed(#[n(0)] MarkerNumber),
-    /// The outcome is recorded.
-    #[n(11)]
-    EffectReported(#[n(0)] OutcomeKind),
-    /// The latches' numbers, in the order of the segment. REDs that were latched before keep their
-    /// numbers.
-    #[n(12)]
-    Latched(#[n(0)] Vec<LatchNumber>),
-    /// The attempt is stored under this digest.
-    #[n(13)]
-    SafetyStored(#[n(0)] Digest),
-    /// The safety transaction has this id.
-    #[n(14)]
-    SafetyPrepared(#[n(0)] TransactionId),
-    /// The safety marker has this number.
-    #[n(15)]
-    SafetyCommitted(#[n(0)] MarkerNumber),
-    /// The latch is terminal.
-    #[n(16)]
-    SafetyTerminal(#[n(0)] LatchNumber),
-    /// The outbox entry is closed.
-    #[n(17)]
-    OutboxAcknowledged(#[n(0)] LatchNumber),
-    /// A `StateRoot` leaf follows.
-    #[n(18)]
-    Checkpointed,
-    /// The challenge has this id.
-    #[n(19)]
-    ChallengeIssued(#[n(0)] ChallengeId),
-    /// The change is in force, at this autonomy epoch.
-    #[n(20)]
-    Activated(#[n(0)] TransactionId, #[n(1)] AutonomyEpoch),
-    /// The act of the root with this number is in force.
-    #[n(21)]
-    RootActed(#[n(0)] u64),
-    /// Commands of this feature level are allowed.
-    #[n(22)]
-    FeatureLevelRaised(#[n(0)] u64),
-    /// The node has returned as a learner.
-    #[n(23)]
-    Rejoined(#[n(0)] NodeId),
-    /// The stop path is proven up to this state time.
-    #[n(24)]
-    StopPathProven(#[n(0)] u64),
-    /// The verifier's boot of this number is the latest one.
-    #[n(25)]
-    BootCounted(#[n(0)] u64),
-    /// The approval of this intent is recorded.
-    #[n(26)]
-    ApprovalRecorded(#[n(0)] IntentDigest),
-    /// The decline of this intent is recorded.
-    #[n(27)]
-    DeclineRecorded(#[n(0)] IntentDigest),
-    /// The event of this number in this mission records the command. More events of the mission may
-    /// follow from it.
-    #[n(28)]
-    Mission(#[n(0)] MissionNumber, #[n(1)] u64),
-    /// The records of this many ended missions are confirmed.
-    #[n(29)]
-    MissionsRecorded(#[n(0)] u64),
-}
-
-/// The reply to a command: its outcome, or why nothing happened.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum Reply {
-    /// The command was accepted, with this outcome.
-    #[n(1)]
-    Accepted(#[n(0)] Accepted),
-    /// The command was refused. Nothing happened.
-    #[n(2)]
-    Refused(#[n(0)] Refusal),
-}
-
-impl From<Result<Accepted, Refusal>> for Reply {
-    fn from(result: Result<Accepted, Refusal>) -> Self {
-        match result {
-            Ok(accepted) => Reply::Accepted(accepted),
-            Err(refusal) => Reply::Refused(refusal),
-        }
-    }
-}
-
-impl From<Reply> for Result<Accepted, Refusal> {
-    fn from(reply: Reply) -> Self {
-        match reply {
-            Reply::Accepted(accepted) => Ok(accepted),
-            Reply::Refused(refusal) => Err(refusal),
-        }
     }
 }
 

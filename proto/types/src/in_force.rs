@@ -20,13 +20,18 @@
 //!
 //! The journal has already checked every event. This module checks only the order.
 
+use std::collections::BTreeMap;
+
 use minicbor::{Decode, Encode};
 
 use crate::bytes::{Digest, PublicKey};
 use crate::event::{Event, GovernanceChange};
-use crate::ids::{AutonomyEpoch, KeyEpoch, RosterEpoch};
+use crate::ids::{AutonomyEpoch, KeyEpoch, Name, RosterEpoch, SubjectId};
 use crate::proven::ProvenEvent;
-use crate::records::{ConstitutionV1, GenesisV1, RecoveryV1, RootActV1, RosterV1, SafetyKernelV1};
+use crate::records::{
+    ActorKind, AdmissionV1, ClientIdentityV1, ConstitutionV1, GenesisV1, RecoveryV1, RootActV1,
+    RosterV1, SafetyKernelV1, Text,
+};
 use crate::sign::{Envelope, Scope};
 
 mod kept;
@@ -90,6 +95,49 @@ pub struct InForceV1 {
     /// epoch.
     #[n(11)]
     pub last_key_epoch: KeyEpoch,
+    /// Subjects with an admission. Not encoded if empty, so that builds below
+    /// [`crate::limits::ADMISSION_LEVEL`] can read the bytes.
+    #[n(12)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub admitted: BTreeMap<SubjectId, AdmittedV1>,
+    /// Path or URL of each repository that persons have added. Not encoded if empty.
+    #[n(13)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub repositories: BTreeMap<Name, Text>,
+}
+
+/// What a listener needs to know of an admitted subject.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct AdmittedV1 {
+    /// Position of the leaf that says so. Earlier leaves about the subject are ignored.
+    #[n(0)]
+    pub position: u64,
+    /// The kind of subject.
+    #[n(1)]
+    pub kind: ActorKind,
+    /// SHA-256 of its TLS key.
+    #[n(2)]
+    pub pin: Digest,
+    /// The end of its admission.
+    #[n(3)]
+    pub expires_at: u64,
+    /// Whether it is revoked.
+    #[n(4)]
+    pub is_revoked: bool,
+}
+
+impl AdmittedV1 {
+    /// A subject's admission, as the leaf at `position` states it.
+    pub fn of(subject: &ClientIdentityV1, admission: &AdmissionV1, position: u64) -> AdmittedV1 {
+        AdmittedV1 {
+            position,
+            kind: subject.actor_kind,
+            pin: admission.pin(),
+            expires_at: admission.expires_at,
+            is_revoked: subject.revoked_at_optional.is_some(),
+        }
+    }
 }
 
 /// What a proven event changed.
@@ -139,6 +187,8 @@ impl InForceV1 {
             acts_since: Vec::new(),
             former_sentinels: Vec::new(),
             last_key_epoch: KeyEpoch(0),
+            admitted: BTreeMap::new(),
+            repositories: BTreeMap::new(),
         }
     }
 
@@ -147,10 +197,27 @@ impl InForceV1 {
         event.governance_change().is_some()
     }
 
+    /// Whether an event counts only after all earlier changes. An epoch, an admission and a repository
+    /// count in any order, so that a stop or a revocation never waits for witnesses.
+    pub fn needs_order(event: &Event) -> bool {
+        use GovernanceChange::{Epoch, Repository, Subject};
+        let change = event.governance_change();
+        change.is_some_and(|it| !matches!(it, Epoch(_) | Subject(..) | Repository(_)))
+    }
+
     /// Whether this leaf was applied before, or is older than what was applied.
     pub fn has_applied(&self, event: &Event, position: u64) -> bool {
-        let is_epoch = matches!(event.governance_change(), Some(GovernanceChange::Epoch(_)));
-        position < if is_epoch { self.epoch_next } else { self.next }
+        match event.governance_change() {
+            Some(GovernanceChange::Epoch(_)) => position < self.epoch_next,
+            Some(GovernanceChange::Subject(subject, _)) => {
+                let known = self.admitted.get(&subject.subject_id);
+                known.is_some_and(|it| position <= it.position)
+            }
+            Some(GovernanceChange::Repository(it)) => {
+                self.repositories.get(&it.name) == Some(&it.url)
+            }
+            _ => position < self.next,
+        }
     }
 
     /// Applies a proven event.
@@ -174,6 +241,15 @@ impl InForceV1 {
                 // The autonomy epoch only rises, so it is accepted in any order. A stop must not
                 // wait for a missing event.
                 self.set_published_epoch(epoch, position);
+                return Ok(Applied::Terms);
+            }
+            GovernanceChange::Subject(subject, admission) => {
+                let admitted = AdmittedV1::of(subject, admission, position);
+                self.admitted.insert(subject.subject_id.clone(), admitted);
+                return Ok(Applied::Terms);
+            }
+            GovernanceChange::Repository(it) => {
+                self.repositories.insert(it.name.clone(), it.url.clone());
                 return Ok(Applied::Terms);
             }
             GovernanceChange::Roster(roster) => self.apply_roster(roster)?,
@@ -205,6 +281,12 @@ impl InForceV1 {
             GovernanceChange::RootAct(act, envelope) => self.apply_root_act(act, envelope)?,
         };
         self.next = position.saturating_add(1);
+        if event.recovery().is_some() {
+            // The new history uses the positions of the lost leaves again.
+            self.admitted
+                .values_mut()
+                .for_each(|it| it.position = it.position.min(position));
+        }
         // If a later epoch was published, it already includes this act.
         if applied == Applied::Root && position >= self.epoch_next {
             match event.recovery() {

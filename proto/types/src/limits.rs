@@ -65,6 +65,17 @@ pub const BOOT_LEVEL: u64 = 6;
 pub const APPROVAL_LEVEL: u64 = 7;
 /// From this feature level on, the journal keeps missions.
 pub const MISSION_LEVEL: u64 = 8;
+/// From this feature level on, persons admit parties, add repositories, and renew and restore
+/// grants. They can decide a landing that no grant reaches, and a RED can name a repository.
+pub const ADMISSION_LEVEL: u64 = 9;
+/// The highest feature level whose records this build can read.
+pub const LATEST_LEVEL: u64 = ADMISSION_LEVEL;
+/// Lifetime of an admission.
+pub const ADMISSION_TTL_MS_MAX: u64 = 3_650 * DAY_MS;
+/// Bytes of the public file in an admission.
+pub const ENROLMENT_BYTES_MAX: usize = 2_048;
+/// Repositories that persons have added.
+pub const REPOSITORIES_MAX: usize = 4_096;
 /// How often the sentinel sends a test pulse through the actuator into the journal.
 pub const PROOF_TEST_EVERY_MS: u64 = MINUTE_MS;
 /// Maximum age of the last proof of the stop path. If the proof is older, nothing positive is
@@ -145,3 +156,6 @@ pub const PROOF_HASHES_MAX: usize = 63;
 pub const MINUTE_MS: u64 = 60_000;
 /// One hour.
 pub const HOUR_MS: u64 = 60 * MINUTE_MS;
+
+/// One day.
+pub const DAY_MS: u64 = 24 * HOUR_MS;

@@ -17,6 +17,7 @@ use minicbor::{Decode, Encode};
 
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
+use crate::limits::ADMISSION_LEVEL;
 use crate::records::{RedScope, RedVerdictV1, SovereignActionIntentV1};
 
 /// A verb that a safety transaction may carry out. There are no others (M1-I30).
@@ -110,6 +111,17 @@ impl Mandate {
         }
     }
 
+    /// The mandate that a journal of this feature level latches. Earlier builds do not know the
+    /// scope of a repository, so they stop everything.
+    #[must_use]
+    pub fn at_level(self, feature_level: u64) -> Mandate {
+        let is_later = |scope: &RedScope| matches!(scope, RedScope::Repository(_));
+        match feature_level < ADMISSION_LEVEL && self.scopes.iter().any(is_later) {
+            true => Mandate::everything(),
+            false => self,
+        }
+    }
+
     /// Digest of the whole mandate.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -149,7 +161,8 @@ pub fn covers(scope: &RedScope, intent: &SovereignActionIntentV1) -> bool {
         RedScope::Intent(digest) => intent.digest() == *digest,
         RedScope::Mission(mission) => intent.mission_id_optional.as_ref() == Some(mission),
         RedScope::Subject(subject) => intent.involves(subject),
-        RedScope::ActionClass(class) => intent.action == *class,
+        RedScope::ActionClass(class) => intent.classes().any(|it| it == *class),
+        RedScope::Repository(name) => intent.payload.resource().realm() == name.as_str(),
         RedScope::Everything => true,
     }
 }

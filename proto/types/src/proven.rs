@@ -147,6 +147,7 @@ mod tests {
             created_at: 1,
             revoked_at_optional: revoked,
             person_optional: None,
+            admission_optional: None,
         };
         let changed = |revoked| Event::SubjectChanged(Box::new(subject(revoked)));
         assert!(!proven(&changed(None), &[0, 1]) && proven(&changed(None), &[0, 1, 2]));

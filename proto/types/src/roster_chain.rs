@@ -23,7 +23,7 @@ use crate::checkpoint::Origin;
 use crate::ids::RosterEpoch;
 use crate::policy::{Policy, PolicyError, RequiredSigners};
 use crate::receipt::Receipt;
-use crate::records::{GenesisV1, RosterV1};
+use crate::records::{GenesisV1, RosterNode, RosterV1};
 use crate::sign::Scope;
 
 /// Why a link is refused. The chain has not changed.
@@ -131,6 +131,18 @@ impl RosterChain {
         };
         let first = self.rosters.get(last_earlier + 1).unwrap_or(&self.last);
         first.roster().roster_epoch.0
+    }
+
+    /// All nodes that any of these rosters has named. A node appears once for each roster.
+    pub fn all_nodes(&self) -> impl Iterator<Item = &RosterNode> {
+        let rosters = self.rosters.iter().chain([&self.last]);
+        rosters.flat_map(|it| &it.roster().nodes)
+    }
+
+    /// Whether a node or verifier of this name has left, and the last roster has none.
+    pub fn has_removed(&self, name: &str) -> bool {
+        let mut earlier = self.rosters.iter();
+        !self.roster().has_seat(name) && earlier.any(|it| it.roster().has_seat(name))
     }
 
     /// The links, in order. The first one follows the genesis.

@@ -20,6 +20,9 @@ use crate::records::AddedPinV1;
 /// Longest policy that an act of the root can extend, in bytes.
 pub const POLICY_BYTES_MAX: usize = 64 * 1_024;
 
+/// How an entry of `allowed` begins that is about every repository that persons have added.
+pub const EVERY_ADDED: &str = "*:";
+
 /// A policy, split into the entries of `allowed` and all other lines.
 struct PolicyText<'a> {
     allowed: BTreeSet<&'a str>,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use redlatch_ballot::FrozenIntent;
-use redlatch_types::records::{AutonomyGrantV1, SovereignActionIntentV1};
+use redlatch_types::records::{AutonomyGrantV1, SovereignActionIntentV1, Text};
 use redlatch_types::{Digest, PublicKey};
 
 /// One intent to judge. All of it is proven or this verifier's own data. Nothing relies on a single node.
@@ -16,6 +16,10 @@ pub struct Case {
     pub grant: Option<AutonomyGrantV1>,
     /// Keys of revoked subjects and replaced keys, as far as this verifier has read the journal.
     pub ended_keys: BTreeSet<PublicKey>,
+    /// Path or URL of a landing's repository, if persons have added it.
+    pub repository_url: Option<Text>,
+    /// Keys of the runners that persons have admitted for a landing's repository.
+    pub admitted_runners: BTreeSet<PublicKey>,
     /// This verifier's earlier ballots on similar intents.
     pub past: BallotHistory,
     /// A fresh random value. An answer that repeats it cannot be a replay.
@@ -29,6 +33,8 @@ impl Case {
             frozen: Arc::new(frozen),
             grant: None,
             ended_keys: BTreeSet::new(),
+            repository_url: None,
+            admitted_runners: BTreeSet::new(),
             past: BallotHistory::default(),
             nonce: Digest::ZERO,
         }

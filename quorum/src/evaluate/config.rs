@@ -14,10 +14,11 @@ use redlatch_types::records::ActionClass;
 use serde::{Deserialize, Serialize};
 
 use super::cedar::CedarConfig;
-use super::command::{CommandConfig, CommandEvaluator, Host, sandbox};
+use super::command::{CommandConfig, Host, sandbox};
 use super::evidence::EvidenceConfig;
-use super::git::{GitConfig, Quarantine};
+use super::git::GitConfig;
 use super::http::HttpConfig;
+use super::repositories::{Create, Exceptions, PerRepository, Repositories};
 use super::{Evaluator, Panel};
 
 /// The valid names of evaluators.
@@ -35,6 +36,8 @@ pub struct EvaluateConfig {
     pub classes: BTreeMap<String, Vec<String>>,
     /// Settings of `git`: rules about the change.
     pub git: GitConfig,
+    /// What differs from `git`, by repository.
+    pub repositories: BTreeMap<String, Exceptions>,
     /// Settings of `evidence`: which signed files must exist.
     pub evidence: EvidenceConfig,
     /// Settings of `cedar`: the operator's policies.
@@ -52,6 +55,7 @@ impl Default for EvaluateConfig {
             deadline_ms: 20_000,
             classes: BTreeMap::new(),
             git: GitConfig::default(),
+            repositories: BTreeMap::new(),
             evidence: EvidenceConfig::default(),
             cedar: CedarConfig::default(),
             http: HttpConfig::default(),
@@ -79,7 +83,11 @@ impl EvaluateConfig {
             config: self,
             organism,
             hidden,
-            quarantine: self.git.quarantine(data),
+            repositories: Arc::new(Repositories::new(
+                &self.git,
+                &self.repositories,
+                data.to_owned(),
+            )),
             created: BTreeMap::new(),
         };
         let evaluators = factory.evaluators("evaluate.evaluators", &self.evaluators)?;
@@ -104,7 +112,7 @@ struct EvaluatorFactory<'a> {
     config: &'a EvaluateConfig,
     organism: OrganismId,
     hidden: &'a [PathBuf],
-    quarantine: Arc<Quarantine>,
+    repositories: Arc<Repositories>,
     created: BTreeMap<&'a str, Arc<dyn Evaluator>>,
 }
 
@@ -136,11 +144,22 @@ impl<'a> EvaluatorFactory<'a> {
     fn create(&self, key: &'static str, name: &str) -> Result<Arc<dyn Evaluator>, SetupFailure> {
         let config = self.config;
         Ok(match name {
-            "git" => Arc::new(config.git.evaluator(&self.quarantine)?),
+            "git" => {
+                for (name, exceptions) in &config.repositories {
+                    let git = exceptions.applied(&config.git, name, &config.git.source);
+                    git.evaluator(&self.repositories.first.quarantine)?;
+                }
+                self.per_repository(Box::new(|it| {
+                    Ok(Arc::new(it.git.evaluator(&it.quarantine)?))
+                }))?
+            }
             "evidence" => {
-                // Evidence is fetched from the same repository as the candidates.
-                config.git.check_source()?;
-                Arc::new(config.evidence.evaluator(&self.quarantine, self.organism)?)
+                let (evidence, organism) = (config.evidence.clone(), self.organism);
+                self.per_repository(Box::new(move |it| {
+                    // Evidence is fetched from the same repository as the candidates.
+                    it.git.check_source()?;
+                    Ok(Arc::new(evidence.evaluator(&it.quarantine, organism)?))
+                }))?
             }
             "cedar" => Arc::new(config.cedar.evaluator()?),
             "http" => Arc::new(config.http.evaluator(self.organism)?),
@@ -151,28 +170,41 @@ impl<'a> EvaluatorFactory<'a> {
                     let what = format!("{name} is not an evaluator; the evaluators are {KNOWN}");
                     return Err(SetupFailure::setting(key, what));
                 };
-                Arc::new(self.command(name, command)?)
+                self.command(name, command)?
             }
         })
+    }
+
+    fn per_repository(&self, create: Create) -> Result<Arc<dyn Evaluator>, SetupFailure> {
+        Ok(Arc::new(PerRepository::new(&self.repositories, create)?))
     }
 
     fn command(
         &self,
         name: &str,
         command: &CommandConfig,
-    ) -> Result<CommandEvaluator, SetupFailure> {
-        if command.clone {
-            self.config.git.check_source()?;
-        }
-        command.evaluator(
-            name,
-            &Host {
+    ) -> Result<Arc<dyn Evaluator>, SetupFailure> {
+        let (name, command, hidden) = (name.to_owned(), command.clone(), self.hidden.to_vec());
+        let (needs_clone, deadline) = (
+            command.clone,
+            Duration::from_millis(self.config.deadline_ms),
+        );
+        let create: Create = Box::new(move |it| {
+            if needs_clone {
+                it.git.check_source()?;
+            }
+            let host = Host {
                 binary: Path::new(sandbox::OWN_BINARY),
-                hidden: self.hidden,
-                quarantine: &self.quarantine,
-                deadline: Duration::from_millis(self.config.deadline_ms),
-            },
-        )
+                hidden: &hidden,
+                quarantine: &it.quarantine,
+                deadline,
+            };
+            Ok(Arc::new(command.evaluator(&name, &host)?))
+        });
+        match needs_clone {
+            true => self.per_repository(create),
+            false => create(&self.repositories.first),
+        }
     }
 }
 

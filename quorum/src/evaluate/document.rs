@@ -187,11 +187,15 @@ fn payload(it: &ActionPayload) -> Value {
                 json!({ "demote": { "grant_id": text(grant), "max_tier": text(tier) } })
             }
             GrantPayload::Revoke(grant) => json!({ "revoke": { "grant_id": text(grant) } }),
+            GrantPayload::Renew(it) => json!({ "renew": renewal(it) }),
+            GrantPayload::Restore(it) => json!({ "restore": restoration(it) }),
         },
         ActionPayload::SubjectChange(it) => match &**it {
             SubjectPayload::Enrol(it) => json!({ "enrol": subject(it) }),
             SubjectPayload::Rotate(it) => json!({ "rotate": subject(it) }),
             SubjectPayload::Revoke(it) => json!({ "revoke": { "subject_id": text(it) } }),
+            SubjectPayload::Admit(it) => json!({ "admit": admit(it) }),
+            SubjectPayload::AddRepository(it) => json!({ "add_repository": repository(it) }),
         },
         ActionPayload::KeyChange(it) => match &**it {
             KeyPayload::Enrol(it) => json!({ "enrol": human_key(it) }),
@@ -204,6 +208,9 @@ fn payload(it: &ActionPayload) -> Value {
             RosterPayload::Join(it) => json!({ "join": node(it) }),
             RosterPayload::Promote(it) => json!({ "promote": { "node_id": text(it) } }),
             RosterPayload::Remove(it) => json!({ "remove": { "node_id": text(it) } }),
+            RosterPayload::Readmit(node, it) => {
+                json!({ "readmit": { "node_id": text(node), "admission": admission(it) } })
+            }
         },
         ActionPayload::VerifierSetChange(it) => json!({ "verifiers": list(verifier)(it) }),
         ActionPayload::ResetFrozen(it) => fields!(
@@ -377,6 +384,8 @@ fn grant(it: &AutonomyGrantV1) -> Value {
             constitution_epoch: text,
             autonomy_epoch: text,
             delegate_subject_ids: list(text),
+            daily_budget_optional: optional(text),
+            restorable_tier_optional: optional(text),
         }
     )
 }
@@ -395,6 +404,7 @@ fn subject(it: &ClientIdentityV1) -> Value {
             created_at: time,
             revoked_at_optional: optional(time),
             person_optional: optional(text),
+            admission_optional: optional(|it: &Box<_>| admission(it)),
         }
     )
 }
@@ -431,6 +441,8 @@ fn node(it: &RosterNode) -> Value {
             log_key: text,
             cosigner_key: text,
             record_key: text,
+            admission_optional: optional(|it: &Box<_>| admission(it)),
+            joining_optional: optional(joining),
         }
     )
 }
@@ -446,6 +458,98 @@ fn verifier(it: &RosterVerifier) -> Value {
             witness_key: text,
             builds_digest: text,
             policy_digest: text,
+            admission_optional: optional(|it: &Box<_>| admission(it)),
+        }
+    )
+}
+
+fn admission(it: &AdmissionV1) -> Value {
+    fields!(
+        it,
+        AdmissionV1 {
+            tls_key: hex,
+            expires_at: time,
+            enrolment: hex,
+            address: text,
+            peer_address: text,
+        }
+    )
+}
+
+fn joining(it: &JoiningV1) -> Value {
+    fields!(
+        it,
+        JoiningV1 {
+            replaces_optional: optional(text),
+        }
+    )
+}
+
+fn admit(it: &AdmitPayload) -> Value {
+    fields!(
+        it,
+        AdmitPayload {
+            subject: subject,
+            human_keys: list(human_key),
+            grant_optional: optional(promotion),
+        }
+    )
+}
+
+fn repository(it: &RepositoryPayload) -> Value {
+    fields!(
+        it,
+        RepositoryPayload {
+            repository: location,
+            gate: subject,
+            subjects: list(text),
+        }
+    )
+}
+
+fn location(it: &RepositoryV1) -> Value {
+    fields!(
+        it,
+        RepositoryV1 {
+            name: text,
+            url: text,
+        }
+    )
+}
+
+fn renewal(it: &RenewalPayload) -> Value {
+    fields!(
+        it,
+        RenewalPayload {
+            grant_id: text,
+            subject_id: text,
+            budget: text,
+            daily_budget_optional: optional(text),
+            expires_at: time,
+            dataset_digest: text,
+            rollback_digest: text,
+        }
+    )
+}
+
+fn restoration(it: &RestorationPayload) -> Value {
+    fields!(
+        it,
+        RestorationPayload {
+            grants: list(restored),
+            dataset_digest: text,
+            rollback_digest: text,
+        }
+    )
+}
+
+fn restored(it: &RestoredGrant) -> Value {
+    fields!(
+        it,
+        RestoredGrant {
+            grant_id: text,
+            subject_id: text,
+            tier: text,
         }
     )
 }
@@ -502,6 +606,7 @@ mod tests {
             witness_key: redlatch_types::PublicKey([8; 32]),
             builds_digest: Digest::ZERO,
             policy_digest: Digest::ZERO,
+            admission_optional: None,
         };
         let change = payload(&ActionPayload::VerifierSetChange(vec![verifier]));
         assert_eq!(change["verifiers"][0]["identifier"], 2);

@@ -30,6 +30,8 @@ pub mod http;
 #[cfg(not(madsim))]
 mod keys;
 mod panel;
+#[cfg(not(madsim))]
+pub mod repositories;
 #[cfg(all(test, not(madsim)))]
 pub(crate) mod testing;
 

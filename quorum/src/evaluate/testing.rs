@@ -29,6 +29,8 @@ fn parties() -> Parties {
         log_key: key(100 + n).public_key(),
         cosigner_key: key(110 + n).public_key(),
         record_key: key(120 + n).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     };
     let verifier = |n: u8| RosterVerifier {
         verifier_id: id(&format!("v{n}")),
@@ -38,6 +40,7 @@ fn parties() -> Parties {
         witness_key: key(30 + n).public_key(),
         builds_digest: Digest::ZERO,
         policy_digest: Digest::ZERO,
+        admission_optional: None,
     };
     let pinned = |name: &str, n: u8| PinnedParty {
         name: id(name),
@@ -148,6 +151,7 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
         effect_deadline_ms: 600_000,
         mission_id_optional: None,
         ingress: Ingress::Cli,
+        asks_persons_optional: None,
     };
     let payload = proposal.to_canonical();
     let event_id = EventId(Digest::of(b"event"));

@@ -129,6 +129,7 @@ impl Journal {
             effect_deadline_ms: 600_000,
             mission_id_optional: None,
             ingress: Ingress::Cli,
+            asks_persons_optional: None,
         };
         let payload = proposal.to_canonical();
         let event_id = EventId(Digest::of(&new));

@@ -62,6 +62,8 @@ pub(crate) fn parties() -> Parties {
         log_key: key(100 + n).public_key(),
         cosigner_key: key(110 + n).public_key(),
         record_key: key(120 + n).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     };
     let verifier = |n: u8| RosterVerifier {
         verifier_id: id(&format!("v{n}")),
@@ -71,6 +73,7 @@ pub(crate) fn parties() -> Parties {
         witness_key: key(30 + n).public_key(),
         builds_digest: Digest::ZERO,
         policy_digest: Digest::ZERO,
+        admission_optional: None,
     };
     let pinned = |name: &str, n: u8| PinnedParty {
         name: id(name),

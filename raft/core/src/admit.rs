@@ -14,8 +14,8 @@ use redlatch_types::records::{
     ClockReadingV1, EffectClaimV1, EffectOutcomeV1, FeatureSupportV1, GateReceiptV1, GenesisV1,
     HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1, MissionCommandV1,
     MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1, ReadbackV1, RejoinV1, RootActV1,
-    RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1,
-    SentinelVerdictV1, TestPulseV1, Text, VoteV1, WithdrawalV1,
+    RosterV1, RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1,
+    SentinelRedOutboxV1, SentinelVerdictV1, TestPulseV1, Text, VoteV1, WithdrawalV1,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
@@ -82,6 +82,8 @@ pub enum Command {
     ProveStopPath(Signed<TestPulseV1>, Signed<PulseHeardV1>),
     /// Counts a verifier's boot.
     CountBoot(Signed<BootClaimV1>),
+    /// Makes the next step of a node's joining.
+    AdvanceRoster(Box<RosterV1>),
     /// Records a person's approval.
     RecordApproval(Box<SignedApproval>),
     /// Records that a person declines an intent.
@@ -325,6 +327,7 @@ impl Command {
             | Command::Rejoin(..)
             | Command::ProveStopPath(..)
             | Command::CountBoot(..)
+            | Command::AdvanceRoster(..)
             | Command::RecordApproval(..)
             | Command::RecordDecline(..)
             | Command::Mission(..)
@@ -365,6 +368,7 @@ impl Command {
             | Command::Rejoin(..)
             | Command::ProveStopPath(..)
             | Command::CountBoot(..)
+            | Command::AdvanceRoster(..)
             | Command::RecordApproval(..)
             | Command::RecordDecline(..)
             | Command::VerifyMission(..)
@@ -441,6 +445,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::ProveStopPath(pulse, heard) => {
             Command::ProveStopPath(open(&pulse)?, open(&heard)?)
         }
+        RawCommand::AdvanceRoster(roster) => Command::AdvanceRoster(roster),
         RawCommand::CountBoot(claim) => Command::CountBoot(open(&claim)?),
         RawCommand::RecordApproval(approval) => {
             Command::RecordApproval(Box::new(SignedApproval::check(*approval)?))

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Ground, GroundCause};
 use redlatch_types::in_force::RootInForce;
-use redlatch_types::limits::{APPROVAL_LEVEL, PROOF_LEVEL};
+use redlatch_types::limits::{ADMISSION_LEVEL, APPROVAL_LEVEL, DAY_MS, PROOF_LEVEL};
 use redlatch_types::records::{
     AuthorityDecisionV1, AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
     CommitMarkerV1, ConstitutionV1, HumanApprovalV1, HumanKeyV1, OrganismKind, OutcomeKind,
@@ -19,7 +19,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{
     Bytes, Canonical, ChallengeId, Digest, EventId, GrantId, GroundNumber, HumanKeyId,
-    IntentDigest, KeyEpoch, LatchNumber, MarkerNumber, OrganismId, OutboxEpoch, PublicKey,
+    IntentDigest, KeyEpoch, LatchNumber, MarkerNumber, Name, OrganismId, OutboxEpoch, PublicKey,
     ResourceId, Scope, SubjectId, TickNumber, TransactionId,
 };
 
@@ -156,6 +156,10 @@ pub struct Governance {
     /// The highest epoch of any key of the quorum so far.
     #[n(14)]
     pub last_key_epoch: KeyEpoch,
+    /// Path or URL of each repository that persons have added. Not encoded if empty.
+    #[n(15)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub repositories: BTreeMap<Name, Text>,
 }
 
 /// A person's key and its last signature counter.
@@ -180,6 +184,23 @@ pub struct Grant {
     /// Number of actions committed under the grant.
     #[n(1)]
     pub committed: u64,
+    /// The day of the last action, counted from 1970, and the number of actions on it. Only for a
+    /// grant with a daily budget.
+    #[n(2)]
+    pub today_optional: Option<(u64, u64)>,
+}
+
+impl Grant {
+    /// Number of actions that count against the daily budget at state time `now`.
+    pub fn committed_today(&self, now: u64) -> u64 {
+        let today = self.today_optional.filter(|(day, _)| *day == now / DAY_MS);
+        today.map_or(0, |(_, count)| count)
+    }
+
+    /// How many more actions may be committed at state time `now`.
+    pub fn left(&self, now: u64) -> u64 {
+        self.grant.left(self.committed, self.committed_today(now))
+    }
 }
 
 /// The quorum's active key.
@@ -645,6 +666,16 @@ impl Governance {
         self.subjects
             .values()
             .find(|s| s.public_key == *key && s.revoked_at_optional.is_none())
+    }
+
+    /// The subject that may report an outcome with `key`. From [`ADMISSION_LEVEL`] on a revoked gate
+    /// may, because only it knows how its effects and rollbacks ended.
+    pub fn reporter_by_key(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
+        let mut subjects = self.subjects.values();
+        let holder = subjects.find(|it| it.public_key == *key)?;
+        let may_report =
+            holder.revoked_at_optional.is_none() || self.feature_level >= ADMISSION_LEVEL;
+        may_report.then_some(holder)
     }
 
     /// Digest of the constitution's terms for quorum decisions.

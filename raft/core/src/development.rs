@@ -185,6 +185,7 @@ fn identity(parties: &Parties, subject: &Subject) -> ClientIdentityV1 {
         created_at: parties.created_at,
         revoked_at_optional: None,
         person_optional: None,
+        admission_optional: None,
     }
 }
 
@@ -216,6 +217,8 @@ fn grant(parties: &Parties, subject: &Subject) -> AutonomyGrantV1 {
         constitution_epoch: ConstitutionEpoch(1),
         autonomy_epoch: AutonomyEpoch(2),
         delegate_subject_ids: Vec::new(),
+        daily_budget_optional: None,
+        restorable_tier_optional: None,
     }
 }
 

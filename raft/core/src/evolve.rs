@@ -3,12 +3,14 @@
 //! It skips records that an event names and the state does not have. So even a replay of damaged
 //! leaves ends in some state and never in a panic.
 
+use std::collections::BTreeMap;
+
 use redlatch_types::event::{Accepted, Authorized, Basis, ChainPlace, Event, Ground, Origination};
-use redlatch_types::limits::{COMPENSATION_WINDOW_MS, MISSION_LEVEL};
+use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL};
 use redlatch_types::records::{
     AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, GenesisV1,
     HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1,
-    RedLatchReceiptV1, RollbackOrderV1, RootActV1, SafetyActionIntentV1, SafetyState,
+    RedLatchReceiptV1, RepositoryV1, RollbackOrderV1, RootActV1, SafetyActionIntentV1, SafetyState,
     SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
@@ -40,7 +42,7 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
         Event::ApprovalRecorded(intent, by, it) => answer_recorded(state, *intent, by, it, None),
         Event::DeclineRecorded(intent, by, it) => decline_recorded(state, *intent, by, it),
-        Event::Declined(intent, ..) => end_intent(state, intent),
+        Event::Declined(intent, ..) | Event::Voided(intent, _) => end_intent(state, intent),
         // Positive transactions.
         Event::Authorized(body) => authorized(state, body),
         Event::Prepared(id, transaction) => transaction_prepared(state, id, transaction),
@@ -85,6 +87,7 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::GrantGiven(old, grant) => govern(state, |it| grant_given(it, *old, grant)),
         Event::GrantDemoted(old, grant) => govern(state, |it| grant_given(it, Some(*old), grant)),
         Event::GrantRevoked(id) => govern(state, |it| _ = it.grants.remove(id)),
+        Event::RepositoryAdded(added) => govern(state, |it| repository_added(it, added)),
     }
 }
 
@@ -167,6 +170,10 @@ fn committed(state: &mut Authority, marker: &CommitMarkerV1) {
         && let Some(grant) = grant.and_then(|id| governance.grants.get_mut(&id))
     {
         grant.committed += 1;
+        if grant.grant.daily_budget_optional.is_some() {
+            let now = marker.committed_at;
+            grant.today_optional = Some((now / DAY_MS, grant.committed_today(now) + 1));
+        }
     }
     intent_index::update(state, &marker.intent_digest);
 }
@@ -315,6 +322,12 @@ fn subject_changed(governance: &mut Governance, subject: &ClientIdentityV1) {
     governance.subjects.insert(id, subject.clone());
 }
 
+fn repository_added(governance: &mut Governance, added: &RepositoryV1) {
+    governance
+        .repositories
+        .insert(added.name.clone(), added.url.clone());
+}
+
 fn human_key_changed(governance: &mut Governance, key: &HumanKeyV1) {
     let known = governance.human_keys.get(&key.id());
     let stored = HumanKey {
@@ -329,7 +342,8 @@ fn grant_given(governance: &mut Governance, replaced: Option<GrantId>, grant: &A
     let replaced = replaced.and_then(|old| governance.grants.remove(&old));
     let stored = Grant {
         grant: grant.clone(),
-        committed: replaced.map_or(0, |stored| stored.committed),
+        committed: replaced.as_ref().map_or(0, |stored| stored.committed),
+        today_optional: replaced.and_then(|stored| stored.today_optional),
     };
     governance.grants.insert(grant.id(), stored);
 }
@@ -379,6 +393,7 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
                 let stored = Grant {
                     grant: g.clone(),
                     committed: 0,
+                    today_optional: None,
                 };
                 (g.id(), stored)
             })
@@ -392,6 +407,7 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
         human_keys: genesis.human_keys.iter().map(enrolled).collect(),
         feature_level: genesis.feature_level,
         root_acts: 0,
+        repositories: BTreeMap::new(),
         last_key_epoch: KeyEpoch(0),
     });
 }

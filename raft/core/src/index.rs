@@ -5,8 +5,8 @@
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1};
 use redlatch_types::{
-    CapabilityId, EventId, IntentDigest, LatchNumber, MarkerNumber, MissionNumber, SubjectId,
-    TickNumber, TransactionId,
+    CapabilityId, Digest, EventId, IntentDigest, LatchNumber, MarkerNumber, MissionNumber,
+    SubjectId, TickNumber, TransactionId,
 };
 
 /// A key under which a leaf can be found.
@@ -50,6 +50,8 @@ pub enum IndexKey {
     Mission(MissionNumber, u64),
     /// The end of a mission, by its number among all ends.
     MissionEnd(u64),
+    /// The freeze of a landing, by the digest of its candidate. One commit can have many intents.
+    Candidate(Digest, IntentDigest),
 }
 
 impl IndexKey {
@@ -79,6 +81,7 @@ impl IndexKey {
             IndexKey::Rollback(d) => (17, d.0.0.to_vec()),
             IndexKey::Mission(n, head) => (18, [n.0.to_be_bytes(), head.to_be_bytes()].concat()),
             IndexKey::MissionEnd(n) => (19, n.to_be_bytes().to_vec()),
+            IndexKey::Candidate(candidate, intent) => (20, [candidate.0, intent.0.0].concat()),
         };
         let mut bytes = vec![tag];
         bytes.extend(rest);
@@ -90,7 +93,14 @@ impl IndexKey {
         match event {
             Event::Bootstrapped(..) => vec![IndexKey::Genesis],
             Event::Ticked(n, ..) => vec![IndexKey::Tick(*n)],
-            Event::Frozen(d, _, _, o) => vec![IndexKey::Frozen(*d), origin(o)],
+            Event::Frozen(d, _, intent, o) => {
+                let land = intent.payload.land();
+                let candidate = land.map(|it| IndexKey::Candidate(it.candidate_digest(), *d));
+                [IndexKey::Frozen(*d), origin(o)]
+                    .into_iter()
+                    .chain(candidate)
+                    .collect()
+            }
             Event::Authorized(a) => vec![
                 IndexKey::Authorized(a.decision.binding.intent_digest),
                 IndexKey::Capability(a.capability_id),
@@ -100,7 +110,9 @@ impl IndexKey {
                 IndexKey::Committed(m.transaction_id),
                 IndexKey::Marker(m.marker),
             ],
-            Event::Aborted(_, intent, _) | Event::Declined(intent, ..) => {
+            Event::Aborted(_, intent, _)
+            | Event::Declined(intent, ..)
+            | Event::Voided(intent, _) => {
                 vec![IndexKey::Ended(*intent)]
             }
             Event::Withdrawn(intent, o) => vec![IndexKey::Ended(*intent), origin(o)],
@@ -145,6 +157,7 @@ impl IndexKey {
             | Event::BootCounted(..)
             | Event::ApprovalRecorded(..)
             | Event::DeclineRecorded(..)
+            | Event::RepositoryAdded(..)
             | Event::Refused(..) => Vec::new(),
         }
     }

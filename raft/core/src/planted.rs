@@ -226,5 +226,13 @@ redlatch_types::planted_bugs! {
         AnybodyRecords,
         /// Records are confirmed before their missions have ended.
         RecordedEarly,
+        /// A leader changes the roster in a way that persons have not decided.
+        UndecidedRosterStep,
+        /// An admission has other keys than the public file whose fingerprint persons read.
+        FingerprintUnchecked,
+        /// A grant is restored above the tier that it had before the reset.
+        RestoredTooHigh,
+        /// An agent asks for persons although a grant reaches its landing.
+        AgentPicksItsJudge,
     }
 }

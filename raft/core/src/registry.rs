@@ -115,15 +115,17 @@ const ROWS: &[Row] = &[
 /// The lowest feature level at which nodes can join, be promoted, leave and come back.
 pub const ROSTER_LEVEL: u64 = 3;
 
-pub use redlatch_types::limits::{APPROVAL_LEVEL, BOOT_LEVEL, MISSION_LEVEL, PROOF_LEVEL};
+pub use redlatch_types::limits::{
+    ADMISSION_LEVEL, APPROVAL_LEVEL, BOOT_LEVEL, MISSION_LEVEL, PROOF_LEVEL,
+};
 
 /// The highest feature level that this build's journal supports.
-pub const FEATURE_LEVEL: u64 = MISSION_LEVEL;
+pub const FEATURE_LEVEL: u64 = redlatch_types::limits::LATEST_LEVEL;
 
 /// The feature level at which this build starts an organism. Its nodes serve every action of this
 /// level, from the client's call to the effect. A lower value than [`FEATURE_LEVEL`] means that the
 /// journal supports more than the services.
-pub const SERVED_LEVEL: u64 = MISSION_LEVEL;
+pub const SERVED_LEVEL: u64 = ADMISSION_LEVEL;
 
 /// Whether a mode allows a variant to decide an action. Otherwise the command is refused with
 /// `wrong_variant`.
@@ -187,10 +189,19 @@ pub fn classify(
         } else {
             default_variant
         },
-        tier: row.tier,
+        tier: tier_with_parts(row, payload),
         risk: row.risk,
         effects: row.effects,
     })
+}
+
+/// The highest tier among an action and its parts.
+fn tier_with_parts(row: &Row, payload: &ActionPayload) -> Tier {
+    let parts = payload.parts();
+    let rows = ROWS
+        .iter()
+        .filter(|it| parts.iter().any(|part| part.class() == it.action));
+    rows.map(|it| it.tier).fold(row.tier, Tier::max)
 }
 
 /// The clauses that decide `payload` at `risk`, in the constitution's order.

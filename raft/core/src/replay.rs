@@ -284,6 +284,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::Activated(id, _, _) => RawCommand::Activate(*id),
         Event::RootActed(_, _, act) => RawCommand::RootAct(act.clone()),
         Event::FeatureLevelRaised(_, supports) => RawCommand::RaiseFeatureLevel(supports.clone()),
+        Event::RosterChanged(roster) => RawCommand::AdvanceRoster(roster.clone()),
         Event::NodeRejoined(_, rejoin) => RawCommand::Rejoin(rejoin.clone()),
         Event::StopPathProven(_, _, pulse, heard) => {
             RawCommand::ProveStopPath(pulse.clone(), heard.clone())
@@ -310,7 +311,8 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         | Event::GrantGiven(..)
         | Event::SubjectChanged(..)
         | Event::HumanKeyChanged(..)
-        | Event::RosterChanged(..)
+        | Event::RepositoryAdded(..)
+        | Event::Voided(..)
         | Event::QuorumKeyVoided(..)
         | Event::GroundsReset(..)
         | Event::EffectResolved(..)

@@ -649,6 +649,8 @@ fn keeps_a_roster_within_its_limits() {
         log_key: key(170 + n).public_key(),
         cosigner_key: key(180 + n).public_key(),
         record_key: key(190 + n).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     };
     let mut world = World::new();
     for n in 4..=9 {

@@ -129,6 +129,7 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
         }
         unsigned @ (RawCommand::RecordApproval(..)
         | RawCommand::AnswerMission(..)
+        | RawCommand::AdvanceRoster(..)
         | RawCommand::RecordDecline(..)
         | RawCommand::Activate(..)
         | RawCommand::Prepare(..)

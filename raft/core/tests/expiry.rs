@@ -371,6 +371,8 @@ fn a_key_is_confirmed_by_each_verifier_once_and_five_voters_are_a_roster() {
             log_key: key(170 + n).public_key(),
             cosigner_key: key(180 + n).public_key(),
             record_key: key(190 + n).public_key(),
+            admission_optional: None,
+            joining_optional: None,
         });
     }
     let mut world = World::before_genesis();

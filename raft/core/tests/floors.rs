@@ -271,6 +271,8 @@ fn learner(n: u8) -> RosterNode {
         log_key: key(170 + n).public_key(),
         cosigner_key: key(180 + n).public_key(),
         record_key: key(190 + n).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     }
 }
 

@@ -4,6 +4,7 @@
 //! one check, and show that it notices. `world` has the parties and their commands.
 
 mod added_pins;
+mod admissions;
 mod altered_fields;
 mod approval_text;
 mod approvals;

@@ -6,9 +6,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use redlatch_journal::planted::Bug;
 
 use super::{
-    added_pins, authorize, bindings, boot, deciders, declines, genesis, governance, human,
-    invariants, laws, missions, passkeys, positive, proof, recorded_approvals, recovery, red,
-    rollback, root,
+    added_pins, admissions, authorize, bindings, boot, deciders, declines, genesis, governance,
+    human, invariants, laws, missions, passkeys, positive, proof, recorded_approvals, recovery,
+    red, rollback, root,
 };
 
 /// The test that must fail with this bug.
@@ -156,6 +156,10 @@ fn noticed_by(bug: Bug) -> fn() {
             red::an_outbox_entry_is_closed_only_by_the_sentinel_and_only_when_terminal
         }
         Bug::QuorumCalledHuman => authorize::m1_l16_a_quorum_decision_is_labelled_quorum_ratified,
+        Bug::UndecidedRosterStep => admissions::a_node_replaces_another_only_in_the_decided_steps,
+        Bug::FingerprintUnchecked => admissions::an_admission_needs_the_keys_of_its_enrolment,
+        Bug::RestoredTooHigh => admissions::restores_a_grant_to_at_most_what_a_reset_has_taken,
+        Bug::AgentPicksItsJudge => admissions::persons_decide_a_landing_only_if_no_grant_reaches_it,
         mission_bug => mission_bug_noticed_by(mission_bug),
     }
 }
@@ -313,6 +317,10 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::AnyReceiptProves
         | Bug::AnybodyRecords
         | Bug::RecordedEarly
+        | Bug::UndecidedRosterStep
+        | Bug::FingerprintUnchecked
+        | Bug::RestoredTooHigh
+        | Bug::AgentPicksItsJudge
         | Bug::StopPathUntested => &[],
     }
 }

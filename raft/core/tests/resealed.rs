@@ -273,6 +273,7 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
         | RawCommand::RecordApproval(..)
         | RawCommand::RecordDecline(..)
         | RawCommand::AnswerMission(..)
+        | RawCommand::AdvanceRoster(..)
         | RawCommand::Activate(..) => Vec::new(),
     }
 }

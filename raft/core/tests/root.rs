@@ -125,6 +125,8 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
                     log_key: key(170 + n).public_key(),
                     cosigner_key: key(180 + n).public_key(),
                     record_key: key(190 + n).public_key(),
+                    admission_optional: None,
+                    joining_optional: None,
                 };
                 a.roster.nodes.extend((4..=8).map(node));
             },

@@ -212,11 +212,27 @@ impl<E: Engine> Archive<E> {
     /// # Errors
     /// Any fault of the store. `Corrupt` if the value is not a position.
     pub fn find(&self, key: &[u8]) -> Result<Option<u64>, StorageFault> {
-        let Some(value) = self.engine.get(Family::Index, key)? else {
-            return Ok(None);
-        };
+        let value = self.engine.get(Family::Index, key)?;
+        value.map(|it| self.position(it)).transpose()
+    }
+
+    /// The leaf positions of at most `limit` keys of the index from `from` up to `to`.
+    ///
+    /// # Errors
+    /// Any fault of the store.
+    pub fn find_between(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+    ) -> Result<Vec<u64>, StorageFault> {
+        let rows = self.engine.scan(Family::Index, from, to, limit)?;
+        rows.into_iter().map(|(_, it)| self.position(it)).collect()
+    }
+
+    fn position(&self, value: Vec<u8>) -> Result<u64, StorageFault> {
         match <[u8; 8]>::try_from(value) {
-            Ok(position) => Ok(Some(u64::from_be_bytes(position))),
+            Ok(position) => Ok(u64::from_be_bytes(position)),
             Err(_) => Err(self.engine.record_fault(StorageFault::Corrupt {
                 what: "archive index".into(),
                 detail: "a position is not 8 bytes".into(),

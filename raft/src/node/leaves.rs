@@ -35,6 +35,19 @@ impl<E: Engine> RaftNode<E> {
         self.shared.archive.find(key)
     }
 
+    /// The leaf positions of at most `limit` keys of the index from `from` up to `to`.
+    ///
+    /// # Errors
+    /// Any fault of the store.
+    pub fn find_between(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+    ) -> Result<Vec<u64>, StorageFault> {
+        self.shared.archive.find_between(from, to, limit)
+    }
+
     /// The root of the first `old` leaves, and the proof that they are the beginning of the first
     /// `new` leaves. `None` if the journal is shorter, or if leaves are still being fetched.
     ///

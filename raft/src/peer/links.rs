@@ -9,11 +9,11 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use redlatch_link::identity::{PeerIdentity, Role};
-use redlatch_link::transport::{self, Dialer, Link, TransportError};
+use redlatch_link::transport::{self, Dialer, Directory, Link, Service, TransportError};
 use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_types::records::{RosterNode, RosterV1};
-use redlatch_types::{Name, NodeId, OrganismId};
+use redlatch_types::{Name, NodeId, OrganismId, RosterEpoch};
 use tonic::{Request, Response, Status};
 
 use crate::peer::history::HistoryGuard;
@@ -44,8 +44,8 @@ pub enum PeerAddressError {
     Name(NodeId),
 }
 
-/// Checks the configured addresses of the other nodes in a roster. A node that starts with an empty
-/// store needs all addresses. Later some may be missing.
+/// Checks the configured addresses of the other nodes in a roster. With `is_first_start` all of them
+/// must have one.
 ///
 /// # Errors
 /// [`PeerAddressError`].
@@ -67,8 +67,9 @@ pub fn check_peers(
     Ok(())
 }
 
-/// Links to the nodes of the roster, and to removed nodes that openraft still uses. Addresses come
-/// from this node's configuration, by name. So no journal entry can redirect a connection.
+/// Links to the nodes of the roster, and to removed nodes that openraft still uses. An address comes
+/// from this node's configuration, or else from the peer's admission. The pinned key decides who has
+/// answered.
 #[derive(Debug)]
 pub struct Links {
     own_id: u64,
@@ -95,6 +96,7 @@ struct PeerLinks {
     session: Session,
     /// The name in the peer's certificate.
     name: Name,
+    address: String,
     /// For appends, votes, clock readings, heads and read points.
     control: Link,
     /// For snapshots, leaves and large appends.
@@ -123,9 +125,20 @@ impl Links {
             sessions: AtomicU64::new(0),
             history,
         };
+        let directory = links.dialer.directory();
+        directory.learn_roster(roster);
+        let latest = directory.roster();
         for node in roster.nodes.iter().filter(|node| node.node_id.0 != own_id) {
-            let link = links.dial(node)?;
-            links.write().insert(node.node_id.0, link);
+            // An empty disk begins with the roster of the genesis, whose nodes may have left since.
+            let may_have_left = roster.roster_epoch == RosterEpoch(1)
+                || latest
+                    .as_ref()
+                    .is_some_and(|it| it.node(node.node_id).is_none());
+            match links.dial(node) {
+                Ok(link) => _ = links.write().insert(node.node_id.0, link),
+                Err(PeerAddressError::Missing(_)) if may_have_left => {}
+                Err(error) => return Err(error),
+            }
         }
         Ok(links)
     }
@@ -137,6 +150,8 @@ impl Links {
         roster: &RosterV1,
         still_used: &BTreeSet<u64>,
     ) -> (Vec<Session>, Vec<PeerAddressError>) {
+        self.dialer.directory().learn_roster(roster);
+        let addresses = self.addresses();
         let (mut new, mut errors) = (Vec::new(), Vec::new());
         for node in roster
             .nodes
@@ -144,7 +159,11 @@ impl Links {
             .filter(|node| node.node_id.0 != self.own_id)
         {
             let id = node.node_id.0;
-            let is_connected = self.read().get(&id).is_some_and(|it| it.name == node.name);
+            let address = addresses.get(node.name.as_str());
+            let is_current = |it: &PeerLinks| {
+                it.name == node.name && address.is_none_or(|now| *now == it.address)
+            };
+            let is_connected = self.read().get(&id).is_some_and(is_current);
             if is_connected {
                 continue;
             }
@@ -161,19 +180,29 @@ impl Links {
         (new, errors)
     }
 
-    /// Clients for every node with a configured address, in the roster or not.
+    /// Clients for every node with an address, in the roster or not.
     pub(crate) fn configured_nodes(&self) -> Vec<(String, Client)> {
         let dial = |(name, address): (&String, &String)| {
             let identity = PeerIdentity::new(self.organism, Role::Node, name.as_str()).ok()?;
             let link = self.dialer.channel(address, &identity).ok()?;
             Some((name.clone(), client(&link)))
         };
-        self.addresses.iter().filter_map(dial).collect()
+        self.addresses().iter().filter_map(dial).collect()
+    }
+
+    /// The admissions that this node knows.
+    pub(crate) fn directory(&self) -> &Directory {
+        self.dialer.directory()
+    }
+
+    fn addresses(&self) -> BTreeMap<String, String> {
+        self.directory().addresses(Service::Peer, &self.addresses)
     }
 
     fn dial(&self, node: &RosterNode) -> Result<PeerLinks, PeerAddressError> {
         let id = node.node_id;
-        let address = self.addresses.get(node.name.as_str());
+        let addresses = self.addresses();
+        let address = addresses.get(node.name.as_str());
         let address = address.ok_or(PeerAddressError::Missing(id))?;
         let identity = PeerIdentity::new(self.organism, Role::Node, node.name.as_str())
             .map_err(|_| PeerAddressError::Name(id))?;
@@ -188,6 +217,7 @@ impl Links {
         Ok(PeerLinks {
             session,
             name: node.name.clone(),
+            address: address.clone(),
             control: link()?,
             bulk: link()?,
         })

@@ -52,17 +52,37 @@ pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft) {
     }
 }
 
+/// Gives the lead to a voter before this node stops. The others need not wait until they miss it.
+pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft) {
+    let handing_over = async {
+        if let Some(successor) = fit_follower(shared, raft).await {
+            tracing::info!(successor, "this leader stops: handing over");
+            hand_over(shared, raft, Some(successor)).await;
+        }
+    };
+    // All nodes may be stopping, and then no successor wins.
+    let _ = world::timeout(3 * shared.lease(), handing_over).await;
+}
+
+/// The other nodes that have nearly the whole log. Empty unless this node leads.
+pub(crate) fn caught_up<E: Engine>(
+    shared: &Shared<E>,
+    raft: &Raft,
+) -> impl Iterator<Item = u64> + use<E> {
+    let metrics = raft.metrics().borrow().clone();
+    let (last, own_id) = (metrics.last_log_index.unwrap_or_default(), shared.own_id);
+    let log_ends = metrics.replication.into_iter().flatten();
+    log_ends.filter_map(move |(peer, log_end)| {
+        (peer != own_id && log_end?.index + CAUGHT_UP_ENTRIES >= last).then_some(peer)
+    })
+}
+
 /// The first voter that has caught up and says that it is fit.
 async fn fit_follower<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Option<u64> {
-    let metrics = raft.metrics().borrow().clone();
-    let last = metrics.last_log_index.unwrap_or_default();
     let voters = shared.seats().voters;
     let mut calls = FuturesUnordered::new();
-    for (peer, log_end) in metrics.replication.into_iter().flatten() {
-        let has_caught_up = log_end.is_some_and(|it| it.index + CAUGHT_UP_ENTRIES >= last);
-        if peer != shared.own_id && voters.contains(&peer) && has_caught_up {
-            calls.push(async move { (peer, ask_fitness(shared, peer).await) });
-        }
+    for peer in caught_up(shared, raft).filter(|it| voters.contains(it)) {
+        calls.push(async move { (peer, ask_fitness(shared, peer).await) });
     }
     loop {
         if let (peer, Ok(true)) = calls.next().await? {

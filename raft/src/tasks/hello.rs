@@ -178,10 +178,11 @@ async fn fetch_rosters<E: Engine>(shared: &Shared<E>) {
 pub(crate) async fn learn_unknown_leaders<E: Engine>(shared: Arc<Shared<E>>) {
     loop {
         tokio::select! {
-            biased;
-            () = shared.unknown_leader.notified() => {}
-            () = shared.links.history.later_history_named() => {}
-        }
+                    biased;
+                    () = shared.unknown_leader.notified() => {}
+        () = shared.links.directory().unknown_node_called() => {}
+                    () = shared.links.history.later_history_named() => {}
+                }
         fetch_rosters(&shared).await;
         world::sleep(ROSTER_REQUEST_PAUSE).await;
     }

@@ -78,6 +78,11 @@ impl Officers {
         known.is_some_and(|it| it.subject.revoked_at_optional.is_none())
     }
 
+    /// Whether this subject is proven to be revoked.
+    pub fn is_revoked(&self, subject: &SubjectId) -> bool {
+        self.0.contains_key(subject) && !self.is_enrolled(subject)
+    }
+
     /// Whether the owner of this key may order a stop.
     pub fn may_order(&self, key: &PublicKey) -> bool {
         self.0.values().any(|OfficerV1 { subject, .. }| {

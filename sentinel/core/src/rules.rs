@@ -17,7 +17,8 @@ use std::collections::BTreeSet;
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
-    ActionClass, RedScope, ResourceScope, RiskClass, SovereignActionIntentV1, Text, Tier,
+    ActionClass, RedScope, ResourceRef, ResourceScope, RiskClass, SovereignActionIntentV1, Text,
+    Tier,
 };
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, IntentDigest, Name, SubjectId};
 
@@ -40,6 +41,8 @@ pub struct Rules {
 pub enum Limit {
     /// The resource must be in one of these.
     Allowed(Vec<ResourceScope>),
+    /// Like [`Limit::Allowed`], and also for the repositories that persons have added.
+    AllowedOrAdded(AllowedOrAdded),
     /// The resource must be in none of these.
     Forbidden(Vec<ResourceScope>),
     /// The intent must name at least this many digests of evidence, and the sentinel must hold all
@@ -54,6 +57,50 @@ pub enum Limit {
     Budget(Quota),
     /// The risk may be at most this.
     Risk(RiskClass),
+}
+
+/// Resources that an intent may act on, and refs that it may move in every added repository.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AllowedOrAdded {
+    /// The resources that the rules name.
+    pub scopes: Vec<ResourceScope>,
+    /// The beginnings of the allowed refs in an added repository.
+    pub ref_prefixes: Vec<Text>,
+    /// The repositories whose addition is proven.
+    pub repositories: BTreeSet<Name>,
+}
+
+impl AllowedOrAdded {
+    /// The proof of an addition may still wait for witnesses, and a WITHHELD would be final. So there
+    /// is no verdict about an unknown repository.
+    fn judge(&self, case: &Case<'_>) -> Finding {
+        let named = Limit::Allowed(self.scopes.clone()).judge(case);
+        let Some(land) = case.intent.payload.land().map(|it| &it.resource) else {
+            return named;
+        };
+        let allows =
+            |it: &Text| !it.as_str().is_empty() && land.reference.as_str().starts_with(it.as_str());
+        let is_added = self.repositories.contains(&land.repository);
+        let is_named = self
+            .scopes
+            .iter()
+            .any(|it| it.repository == land.repository);
+        if !self.ref_prefixes.iter().any(allows) || is_named {
+            return named;
+        }
+        match is_added {
+            true => finding(
+                "allowed-resources",
+                Outcome::Satisfied,
+                "persons have added it",
+            ),
+            false => finding(
+                "allowed-resources",
+                Outcome::CannotJudge,
+                "the repository is not known to be added",
+            ),
+        }
+    }
 }
 
 /// A number of intents within a window of state time.
@@ -252,6 +299,15 @@ impl Rules {
         }
     }
 
+    /// Takes the repositories whose addition is proven.
+    pub fn set_repositories(&mut self, repositories: &BTreeSet<Name>) {
+        for limit in &mut self.limits {
+            if let Limit::AllowedOrAdded(allowed) = limit {
+                allowed.repositories.clone_from(repositories);
+            }
+        }
+    }
+
     /// Checks the age of the freeze proof. For an old proof there is no verdict. A WITHHELD would
     /// be final, and the old proof is not a fault of the intent.
     fn proof_is_fresh(&self, case: &Case<'_>) -> Finding {
@@ -333,10 +389,12 @@ impl Limit {
         let intent = case.intent;
         let (rule, objection) = match self {
             Limit::Allowed(scopes) => {
-                let inside = scopes.iter().any(|s| is_in(s, intent));
+                let is_allowed = |it: ResourceRef| scopes.iter().any(|s| it.covered_by(s));
+                let inside = resources(intent).all(is_allowed);
                 let text = || format!("{} is not in an allowed resource", describe(intent));
                 ("allowed-resources", (!inside).then(text))
             }
+            Limit::AllowedOrAdded(allowed) => return allowed.judge(case),
             Limit::Forbidden(scopes) => {
                 let inside = scopes.iter().any(|s| is_in(s, intent));
                 let text = || format!("{} is in a forbidden resource", describe(intent));
@@ -463,7 +521,7 @@ impl Condition {
         let intent = case.intent;
         match self {
             Condition::Resource(scope) => is_in(scope, intent),
-            Condition::Action(class) => intent.action == *class,
+            Condition::Action(class) => intent.classes().any(|it| it == *class),
             Condition::RiskAtLeast(risk) => intent.risk >= *risk,
             Condition::TierAtLeast(tier) => intent.tier >= *tier,
             Condition::Involves(subject) => intent.involves(subject),
@@ -489,9 +547,16 @@ impl TripScope {
     }
 }
 
-/// Whether the intent's resource is in `scope`. An empty prefix matches nothing (M1-I8).
+/// Whether the intent's resource, or that of a part, is in `scope`. An empty prefix matches nothing
+/// (M1-I8).
 fn is_in(scope: &ResourceScope, intent: &SovereignActionIntentV1) -> bool {
-    intent.payload.resource().covered_by(scope)
+    resources(intent).any(|it| it.covered_by(scope))
+}
+
+/// The resources of the action and of its parts.
+fn resources(intent: &SovereignActionIntentV1) -> impl Iterator<Item = ResourceRef> {
+    let parts = intent.payload.parts().into_iter().map(|it| it.resource());
+    std::iter::once(intent.payload.resource()).chain(parts)
 }
 
 /// The intent's action and resource, for people.

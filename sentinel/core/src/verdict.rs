@@ -31,7 +31,7 @@ use redlatch_types::event::Event;
 use redlatch_types::limits::{INTENTS_OPEN_MAX, VERDICT_TTL_MS_MAX};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{SentinelVerdictV1, SovereignActionIntentV1, Text, Verdict};
-use redlatch_types::{Canonical, Digest, IntentDigest, NotCanonical, SubjectId};
+use redlatch_types::{Canonical, Digest, IntentDigest, Name, NotCanonical, SubjectId};
 
 use crate::causes::Trip;
 use crate::outbox::{Health, OutboxStatus};
@@ -240,6 +240,12 @@ impl Judge {
             judge.remember(JudgementV1::from_canonical(bytes)?);
         }
         Ok(judge)
+    }
+
+    /// Takes the repositories whose addition is proven.
+    pub fn set_repositories<'a>(&mut self, repositories: impl Iterator<Item = &'a Name>) {
+        self.rules
+            .set_repositories(&repositories.cloned().collect());
     }
 
     /// Takes a proven state time. The judge's time never goes back.
@@ -467,7 +473,8 @@ impl Judge {
     fn longest_window(&self) -> u64 {
         let limits = self.rules.limits.iter().filter_map(|l| match l {
             Limit::Rate(quota) | Limit::Budget(quota) => Some(quota.window_ms),
-            Limit::Allowed(..)
+            Limit::AllowedOrAdded(_)
+            | Limit::Allowed(..)
             | Limit::Forbidden(..)
             | Limit::Evidence(..)
             | Limit::NamedEvidence(..)

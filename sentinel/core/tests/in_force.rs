@@ -76,6 +76,8 @@ fn joined(n: u8) -> RosterNode {
         log_key: key(130 + n).public_key(),
         cosigner_key: key(140 + n).public_key(),
         record_key: key(150 + n).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     }
 }
 

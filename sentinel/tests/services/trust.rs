@@ -22,6 +22,8 @@ pub(crate) fn joined(n: u8) -> RosterNode {
         log_key: key(100 + n).public_key(),
         cosigner_key: key(110 + n).public_key(),
         record_key: key(120 + n).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     }
 }
 

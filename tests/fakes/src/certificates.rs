@@ -154,6 +154,7 @@ impl Files {
             key: at("tls.key"),
             authority: at("authority.crt"),
             pins: BTreeMap::new(),
+            roster: PathBuf::new(),
         };
         write(&tls.authority, authority.pem.as_bytes());
         Files { folder, tls }

@@ -2,14 +2,21 @@
 //!
 //! The processes themselves check the rest of their files. This module does not depend on them.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use redlatch_client::Failure;
-use redlatch_link::Role;
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
-use redlatch_link::transport::Tls;
+use redlatch_link::nodes::rosters;
+use redlatch_link::transport::{Credentials, Dialer, Service, Tls};
+use redlatch_link::{Role, setup};
+use redlatch_types::roster_chain::RosterChain;
 use serde_json::Value;
+
+/// Timeout for following the changes of the roster.
+const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A kind of configuration file.
 pub(crate) struct Kind {
@@ -141,7 +148,12 @@ impl Configuration {
             let text = format!("{}: [tls] cannot be read: {error}", path.display());
             Failure::new(ExitCode::Usage, text)
         })?;
-        for file in [&mut tls.certificate, &mut tls.key, &mut tls.authority] {
+        for file in [
+            &mut tls.certificate,
+            &mut tls.key,
+            &mut tls.authority,
+            &mut tls.roster,
+        ] {
             if !file.as_os_str().is_empty() {
                 *file = beside(&path, file);
             }
@@ -209,6 +221,52 @@ impl Configuration {
             }
         }
         called
+    }
+
+    /// Like [`Configuration::calls`], with the parties that were admitted since, and without those that were removed.
+    pub(super) async fn current_calls(&self, credentials: &Credentials) -> Vec<Called> {
+        let mut called = self.calls();
+        let Some(rosters) = self.rosters(credentials).await else {
+            return called;
+        };
+        called.retain(|it| !rosters.has_removed(&it.name));
+        for (key, role) in self.kind.calls {
+            let service = match (role, *key) {
+                (Role::Node, "peers") => Service::Peer,
+                (Role::Node, _) => Service::Node,
+                (Role::Verifier, "verifiers" | "peers") => Service::Verifier,
+                _ => continue,
+            };
+            for (name, address) in credentials.directory().addresses(service, &BTreeMap::new()) {
+                if name != credentials.identity().name.as_str()
+                    && called.iter().all(|it| it.name != name)
+                {
+                    called.push(Called {
+                        role: *role,
+                        name,
+                        address,
+                    });
+                }
+            }
+        }
+        called
+    }
+
+    /// The rosters, as far as a node proves them. A node is asked itself, because it knows only the peer ports of others.
+    async fn rosters(&self, credentials: &Credentials) -> Option<RosterChain> {
+        let genesis = setup::read_genesis(&self.file("genesis")?).ok()?;
+        let mut chain = RosterChain::of_genesis(genesis.record()).ok()?;
+        let nodes = match self.content["listen"]["clients"].as_str() {
+            Some(own) => {
+                BTreeMap::from([(credentials.identity().name.to_string(), own.to_owned())])
+            }
+            None => serde_json::from_value(self.content["nodes"].clone()).ok()?,
+        };
+        let dialer = Dialer::new(credentials.clone());
+        rosters::follow(&dialer, &nodes, &mut chain, ROSTER_TIMEOUT)
+            .await
+            .ok()?;
+        Some(chain)
     }
 
     /// The name of the only holder of a role. It has the name of its role if no pin says otherwise.

@@ -14,7 +14,7 @@ use std::path::Path;
 use redlatch_client::Failure;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file;
-use redlatch_types::records::{BundleV1, GenesisV1, PartyCertificate};
+use redlatch_types::records::{BundleV1, GenesisV1, PartyCertificate, fingerprint};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, SigningKey};
 
 use super::plan::{self, Plan};
@@ -37,8 +37,9 @@ impl Bundle {
     /// [`Failure`] that names the file.
     pub(crate) fn read(path: &Path) -> Result<Bundle, Failure> {
         let bytes = file::read_file(path)?;
-        let envelope = Envelope::from_canonical(&bytes)
-            .map_err(|_| wrong(&"it is no file of redlatch found sign, or it was cut off"));
+        let envelope = Envelope::from_canonical(&bytes).map_err(|_| {
+            wrong(&"it is no file of redlatch found sign or redlatch admit, or it was cut off")
+        });
         let bundle = envelope.and_then(Bundle::of);
         bundle.map_err(|failure| Failure {
             text: format!("cannot use {}: {}", path.display(), failure.text),
@@ -100,9 +101,7 @@ impl Bundle {
 
     /// A short text over the whole file, which two people compare by voice: 24 hexadecimal digits in groups of four.
     pub(crate) fn fingerprint(&self) -> String {
-        let digits = self.digest().to_string();
-        let groups: Vec<&str> = (0..6).map(|n| &digits[4 * n..4 * n + 4]).collect();
-        groups.join(" ")
+        fingerprint(&self.digest())
     }
 }
 

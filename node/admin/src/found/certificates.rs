@@ -9,7 +9,7 @@ use redlatch_client::Failure;
 use redlatch_link::certificate::{End, Leaf};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::{PeerIdentity, Role, world};
-use redlatch_types::limits::HOUR_MS;
+pub(crate) use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{GenesisV1, PartyCertificate, Text};
 use redlatch_types::{Bytes, Digest, OrganismId};
 
@@ -17,8 +17,6 @@ use super::enrolment::Enrolment;
 use super::plan::Plan;
 
 pub(super) use crate::found::init::certificates::Authority;
-
-pub(crate) const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// The identity in the certificate of a party.
 ///
@@ -33,7 +31,7 @@ pub(super) fn identity(organism: OrganismId, party: &Enrolment) -> Result<PeerId
 ///
 /// # Errors
 /// [`Failure`] if the plan has no key for the party.
-pub(super) fn public_key(party: &Enrolment) -> Result<Vec<u8>, Failure> {
+pub(crate) fn public_key(party: &Enrolment) -> Result<Vec<u8>, Failure> {
     let key = BASE64_STANDARD.decode(party.tls_key.trim());
     key.map_err(|error| wrong(party, &error))
 }

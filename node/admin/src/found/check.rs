@@ -12,6 +12,7 @@ use redlatch_journal::webauthn::{CREDENTIAL_ID_LEN_MAX, CredentialKey};
 use redlatch_link::prefix::Realms;
 use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
 use redlatch_types::records::{AttestationClass, ORGANISM_REALM, Text};
+use redlatch_types::sentinel_rules::EVERY_ADDED;
 use redlatch_types::{Digest, Name};
 
 use super::enrolment::{Enrolment, PartyRole};
@@ -226,7 +227,10 @@ fn sentinel_problems(plan: &Plan) -> Vec<String> {
                 .map(|it| format!("the sentinel's rule {it}")),
         );
         let parts = rule.split_once(':');
-        if !parts.is_some_and(|(realm, prefix)| Name::new(realm).is_ok() && !prefix.is_empty()) {
+        let is_for_added = rule.starts_with(EVERY_ADDED) && !forbidden.contains(rule);
+        if !parts.is_some_and(|(realm, prefix)| {
+            (is_for_added || Name::new(realm).is_ok()) && !prefix.is_empty()
+        }) {
             problems.push(format!(
                 "the sentinel cannot read the rule {rule:?}: write REPOSITORY:PREFIX, for example demo:refs/heads/"
             ));

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   development: free loopback ports, one folder ─┐
-//!   production: plan and certificates of a bundle ┴▶ Addresses, ProcessFiles ─▶ node.toml, verifier.toml …
+//!   production: a bundle, or an admission ────────┴▶ Addresses, ProcessFiles ─▶ node.toml, verifier.toml …
 //! ```
 //!
 //! `redlatch init --dev` and `redlatch install` use the same functions.
@@ -11,8 +11,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
+use minicbor::{Decode, Encode};
 use redlatch_client::Failure;
-use redlatch_client::config::{ClientConfig, MissionSources, is_unset};
+use redlatch_client::config::{ClientConfig, MissionSources};
 use redlatch_gate::config::GateConfig;
 use redlatch_link::config;
 use redlatch_link::exit::ExitCode;
@@ -22,12 +23,14 @@ use redlatch_model::config::{
 };
 use redlatch_service::logs::Logs;
 use redlatch_types::Digest;
+use redlatch_types::records::GenesisV1;
 
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::Plan;
 use super::{certificates, genesis};
-use crate::found::init::{stops, verifiers};
+use crate::found::init::stops;
+use crate::found::init::verifiers::{self, Candidates, GitHost};
 
 /// Pinned public keys of all seats: the section `[tls.pins]`.
 pub(crate) type Pins = BTreeMap<String, Vec<String>>;
@@ -46,17 +49,25 @@ pub(crate) struct ProcessFiles {
 }
 
 /// The addresses at which the processes reach each other, as `host:port`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
 pub(crate) struct Addresses {
     /// Nodes, for other nodes, by name.
+    #[n(0)]
     pub peers: BTreeMap<String, String>,
     /// Nodes, for all other callers, by name.
+    #[n(1)]
     pub nodes: BTreeMap<String, String>,
     /// Verifiers by name.
+    #[n(2)]
     pub verifiers: BTreeMap<String, String>,
+    #[n(3)]
     pub sentinel: String,
     /// The actuator, for the sentinel.
+    #[n(4)]
     pub(crate) red_line: String,
     /// The actuator, for gates and operators.
+    #[n(5)]
     pub(crate) hold_line: String,
 }
 
@@ -79,11 +90,11 @@ impl Addresses {
 }
 
 /// The ports of production hosts, as in docs/operate/deployment.md.
-mod port {
-    pub(super) const NODE_PEERS: u16 = 7400;
-    pub(super) const NODE_CLIENTS: u16 = 7401;
+pub(crate) mod port {
+    pub(crate) const NODE_PEERS: u16 = 7400;
+    pub(crate) const NODE_CLIENTS: u16 = 7401;
     pub(super) const NODE_DIAGNOSTICS: u16 = 7402;
-    pub(super) const VERIFIER: u16 = 7500;
+    pub(crate) const VERIFIER: u16 = 7500;
     pub(super) const VERIFIER_DIAGNOSTICS: u16 = 7501;
     pub(super) const SENTINEL: u16 = 7600;
     pub(super) const SENTINEL_DIAGNOSTICS: u16 = 7601;
@@ -188,8 +199,47 @@ pub(crate) struct HostSettings {
     pub(crate) data: PathBuf,
     /// The address on which a seat accepts calls from other hosts.
     pub(crate) listen: IpAddr,
-    /// The repository that a verifier judges or a gate protects. Without it, the first one of the plan.
-    pub repository: Option<Repository>,
+    /// The repositories that a verifier judges, or the one that a gate protects. Without any, the organism's first one.
+    pub repositories: Vec<Repository>,
+    /// Where a verifier fetches added repositories.
+    pub(crate) git_hosts: Vec<GitHost>,
+    /// The address for diagnostics of a node or gate, if it is not the usual one.
+    pub(crate) diagnostics: Option<SocketAddr>,
+    /// A person's software authenticator. Empty in production.
+    pub(crate) authenticator: PathBuf,
+}
+
+/// What a bundle or an admission tells a host about its organism.
+pub(crate) struct Surroundings<'a> {
+    pub(crate) genesis: &'a GenesisV1,
+    pub(crate) addresses: Addresses,
+    pub(crate) pins: Pins,
+    /// The repositories among which a verifier or gate can choose.
+    pub(crate) repositories: &'a [String],
+    /// The founding plan. `None` for an admitted party.
+    pub(crate) plan: Option<&'a Plan>,
+    /// Number of an admitted node, or how many gates there were before an admitted gate.
+    pub(crate) number: u64,
+    /// The ports of a node: for other nodes, and for clients.
+    pub(crate) node_ports: [u16; 2],
+}
+
+impl Surroundings<'_> {
+    /// The surroundings of a founding party.
+    ///
+    /// # Errors
+    /// [`Failure`] if a key in the plan is invalid.
+    pub(crate) fn of_bundle(bundle: &Bundle) -> Result<Surroundings<'_>, Failure> {
+        Ok(Surroundings {
+            genesis: &bundle.genesis,
+            addresses: Addresses::of_plan(&bundle.plan),
+            pins: pins(bundle)?,
+            repositories: &bundle.plan.repositories,
+            plan: Some(&bundle.plan),
+            number: 0,
+            node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
+        })
+    }
 }
 
 /// A repository, as the option `--repository` names it.
@@ -200,95 +250,106 @@ pub(crate) struct Repository {
     pub(crate) source: PathBuf,
 }
 
-/// Prints the configuration files of a production party, each with its name.
+/// Prints the configuration files of a party, each with its name.
 ///
 /// # Errors
-/// [`Failure`] if a key in the plan is invalid, or if the plan does not have the chosen repository.
+/// [`Failure`] if the organism does not have a chosen repository.
 pub(crate) fn print(
     party: &Enrolment,
-    bundle: &Bundle,
+    around: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let addresses = Addresses::of_plan(&bundle.plan);
-    let files = files(party, bundle, host)?;
+    let (addresses, files) = (&around.addresses, files(party, around, host));
     let name = party.name.as_str();
     let public = |port| SocketAddr::new(host.listen, port);
-    let local = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let local = |port| {
+        host.diagnostics
+            .unwrap_or((Ipv4Addr::LOCALHOST, port).into())
+    };
     let (file, text) = match party.role {
         PartyRole::Node => {
+            let [peers, clients] = around.node_ports.map(public);
             let listen = Listen {
-                peers: public(port::NODE_PEERS),
-                clients: public(port::NODE_CLIENTS),
+                peers,
+                clients,
                 diagnostics: local(port::NODE_DIAGNOSTICS),
             };
-            let made = node(name, files, &addresses, listen);
+            let made = NodeConfig {
+                number: around.number,
+                ..node(name, files, addresses, listen)
+            };
             ("node.toml", config::print(&made)?)
         }
         PartyRole::Verifier => {
             let listen = [public(port::VERIFIER), local(port::VERIFIER_DIAGNOSTICS)];
-            let candidates = verifiers::Candidates {
-                repository: repository(&bundle.plan, host)?,
-                source: source(host),
-            };
-            let signed = &bundle.genesis;
-            let made = verifiers::config(name, files, &addresses, signed, candidates, listen);
-            ("verifier.toml", with_advice(&config::print(&made)?, host))
+            let candidates = candidates(around, host)?;
+            let made =
+                verifiers::config(name, files, addresses, around.genesis, candidates, listen);
+            ("verifier.toml", with_advice(&config::print(&made)?))
         }
         PartyRole::Sentinel => {
             let listen = [public(port::SENTINEL), local(port::SENTINEL_DIAGNOSTICS)];
-            let rules = bundle.plan.sentinel.clone();
-            let made = stops::sentinel(files, &addresses, rules, listen);
-            ("sentinel.toml", config::print(&made)?)
+            let rules = around
+                .plan
+                .map(|it| it.sentinel.clone())
+                .unwrap_or_default();
+            (
+                "sentinel.toml",
+                config::print(&stops::sentinel(files, addresses, rules, listen))?,
+            )
         }
         PartyRole::Actuator => {
             let (red, hold) = (public(port::RED_LINE), public(port::HOLD_LINE));
             let listen = [red, hold, local(port::ACTUATOR_DIAGNOSTICS)];
-            let made = stops::actuator(files, &addresses, listen);
-            ("actuator.toml", config::print(&made)?)
+            (
+                "actuator.toml",
+                config::print(&stops::actuator(files, addresses, listen))?,
+            )
         }
         PartyRole::Gate => {
-            let client = client(files, &addresses);
-            let text = config::print(&client)?;
-            let repository = repository(&bundle.plan, host)?;
-            let gate = gate(client, repository, local(port::GATE_DIAGNOSTICS));
-            let gate = with_checksum(&config::print(&gate)?);
+            let client = client(files, addresses);
+            let text = with_checksum(&config::print(&client)?);
+            // Several gates may share a host.
+            let port = port::GATE_DIAGNOSTICS.saturating_add(around.number.try_into().unwrap_or(0));
+            let gate = gate(client, candidates(around, host)?.repository, local(port));
             return Ok(vec![
-                ("client.toml", with_checksum(&text)),
-                ("gate.toml", gate),
+                ("client.toml", text),
+                ("gate.toml", with_checksum(&config::print(&gate)?)),
             ]);
         }
-        PartyRole::Operator => {
-            let made = operator(files, &addresses);
-            ("client.toml", config::print(&made)?)
-        }
+        PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
         PartyRole::Agent | PartyRole::Runner | PartyRole::Person => {
-            let made = client(files, &addresses);
+            let made = ClientConfig {
+                authenticator: host.authenticator.clone(),
+                ..client(files, addresses)
+            };
             ("client.toml", config::print(&made)?)
         }
     };
     Ok(vec![(file, with_checksum(&text))])
 }
 
-/// The files of a production party, relative to the folder of its configuration.
-fn files(party: &Enrolment, bundle: &Bundle, host: &HostSettings) -> Result<ProcessFiles, Failure> {
-    let has_builds = builds(&bundle.plan, party.role).is_some();
-    Ok(ProcessFiles {
+/// The files of a party, relative to the folder of its configuration.
+fn files(party: &Enrolment, around: &Surroundings<'_>, host: &HostSettings) -> ProcessFiles {
+    let has_builds = around
+        .plan
+        .is_some_and(|it| builds(it, party.role).is_some());
+    let only_if = |is_there: bool, path: &str| PathBuf::from(if is_there { path } else { "" });
+    ProcessFiles {
         data: host.data.clone(),
         genesis: "./genesis.cbor".into(),
         policy: "./trust-policy.txt".into(),
         keys: "./keys".into(),
-        builds: match has_builds {
-            true => "./builds.txt".into(),
-            false => PathBuf::new(),
-        },
+        builds: only_if(has_builds, "./builds.txt"),
         tls: Tls {
-            organism: bundle.genesis.organism_id().to_string(),
+            organism: around.genesis.organism_id().to_string(),
             certificate: "./tls/tls.pem".into(),
             key: "./tls/tls.key".into(),
             authority: "./tls/ca.pem".into(),
-            pins: pins(bundle)?,
+            pins: around.pins.clone(),
+            roster: only_if(around.plan.is_none(), "./tls/roster.cbor"),
         },
-    })
+    }
 }
 
 /// The pins of all seats. [`Bundle::read`] has checked that each certificate has the enrolled key.
@@ -309,36 +370,38 @@ pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
     }
 }
 
-/// The name of the repository that a verifier judges or a gate protects.
-fn repository(plan: &Plan, host: &HostSettings) -> Result<String, Failure> {
-    let Some(chosen) = &host.repository else {
-        return Ok(plan.repositories.first().cloned().unwrap_or_default());
-    };
-    if plan.repositories.contains(&chosen.name) {
-        return Ok(chosen.name.clone());
+/// The repositories that a verifier judges. A gate protects the first one.
+fn candidates(around: &Surroundings<'_>, host: &HostSettings) -> Result<Candidates, Failure> {
+    let (known, mut chosen) = (around.repositories, host.repositories.iter());
+    if let Some(unknown) = chosen.clone().find(|it| !known.contains(&it.name)) {
+        let text = format!("the organism has no repository named {}", unknown.name);
+        return Err(Failure::new(ExitCode::Usage, text)
+            .hint(format!("choose one of these: {}", known.join(", "))));
     }
-    let text = format!("the organism has no repository named {}", chosen.name);
-    Err(Failure::new(ExitCode::Usage, text).hint(format!(
-        "choose one of these: {}",
-        plan.repositories.join(", ")
-    )))
-}
-
-fn source(host: &HostSettings) -> PathBuf {
-    let chosen = host.repository.as_ref();
-    chosen.map(|it| it.source.clone()).unwrap_or_default()
+    let first = chosen.next();
+    Ok(Candidates {
+        repository: first
+            .map(|it| &it.name)
+            .or(known.first())
+            .cloned()
+            .unwrap_or_default(),
+        source: first.map(|it| it.source.clone()).unwrap_or_default(),
+        more: chosen
+            .map(|it| (it.name.clone(), it.source.clone()))
+            .collect(),
+        hosts: host.git_hosts.clone(),
+    })
 }
 
 /// Adds comments to the configuration of a verifier that cannot judge anything yet.
-fn with_advice(text: &str, host: &HostSettings) -> String {
+fn with_advice(text: &str) -> String {
     const REJECTS: &str = "evaluators = []\n";
     const GIT: &str = "[evaluate.git]\n";
-    let advice = "# This verifier rejects every intent until `source` and `runner_keys` below are set. Then delete the \
-                  next line.\n";
-    let text = text.replacen(REJECTS, &format!("{advice}{REJECTS}"), 1);
-    if !is_unset(&source(host)) {
-        return text;
+    if !text.contains(REJECTS) {
+        return text.to_owned();
     }
+    let advice = "# This verifier rejects every intent until `source` below is set. Then delete the next line.\n";
+    let text = text.replacen(REJECTS, &format!("{advice}{REJECTS}"), 1);
     let source = "# Path or URL from which candidates are fetched.\n# source = \"https://git.example/app.git\"\n";
     text.replacen(GIT, &format!("{GIT}{source}"), 1)
 }

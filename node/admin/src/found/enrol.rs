@@ -7,6 +7,7 @@
 //! An existing key is never replaced. So an interrupted command can be repeated, and continues with the same keys.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -22,10 +23,13 @@ use redlatch_link::keys::{KeyError, create_key, load_key};
 use redlatch_link::world;
 use redlatch_terminal::Done;
 use redlatch_terminal::output::{self, Format, note};
-use redlatch_types::{FailureDomain, PublicKey};
+use redlatch_terminal::pasted;
+use redlatch_types::{FailureDomain, OrganismId, PublicKey};
 use zeroize::Zeroizing;
 
+use super::certificates;
 use super::enrolment::{self, Enrolment, PartyRole};
+use crate::found::init::certificates::request;
 use crate::found::init::keys::create_passphrase;
 
 /// Options of `redlatch enrol`.
@@ -49,6 +53,9 @@ pub struct Enrol {
     /// Executable that the party runs. Default: redlatch-ROLE beside this tool, or in the PATH.
     #[arg(long, value_name = "PATH")]
     program: Option<PathBuf>,
+    /// Also write NAME.csr, a request (PKCS #10) for your company's authority. It names the organism with this id.
+    #[arg(long, value_name = "ORGANISM", value_parser = pasted::id::<OrganismId>)]
+    request: Option<OrganismId>,
 }
 
 /// Runs `redlatch enrol`.
@@ -73,10 +80,32 @@ pub fn run(arguments: &Enrol, format: Format) -> Done {
         ));
     }
     note(&format!(
-        "next: send {} to the person who runs redlatch found plan, and read the fingerprint aloud to them",
+        "next: send {} to the person who runs redlatch found plan or redlatch admit, and read the fingerprint aloud to them",
         answer.file
     ));
     Ok(0)
+}
+
+/// Enrols a party of a development organism. A seat is a failure domain of its own.
+///
+/// # Errors
+/// As `redlatch enrol`.
+pub(crate) fn enrol_locally(
+    role: PartyRole,
+    name: &str,
+    folder: &Path,
+    host: IpAddr,
+) -> Result<Enrolment, Failure> {
+    let arguments = Enrol {
+        role,
+        name: name.to_owned(),
+        folder: folder.to_owned(),
+        address: role.has_seat().then(|| host.to_string()),
+        domain: name.parse().ok().filter(|_| role.has_seat()),
+        program: None,
+        request: None,
+    };
+    Ok(enrol(&arguments)?.0)
 }
 
 /// Creates what is missing. Returns the enrolment and its file.
@@ -112,9 +141,18 @@ fn enrol(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     if role == PartyRole::Verifier {
         passphrase(&keys.join("share.passphrase"))?;
     }
-    enrolment.tls_key = tls_key(&tls.join("tls.key"))?;
+    let key = tls_key(&tls.join("tls.key"))?;
+    enrolment.tls_key = BASE64_STANDARD.encode(key.subject_public_key_info());
     let file = folder.join(format!("{}.enrol", enrolment.name));
     write(&file, &enrolment)?;
+    if let Some(organism) = arguments.request {
+        let text = request(&certificates::identity(organism, &enrolment)?, &key)?;
+        file::replace_file(
+            &folder.join(format!("{}.csr", enrolment.name)),
+            text.as_bytes(),
+            Access::Public,
+        )?;
+    }
     Ok((enrolment, file))
 }
 
@@ -213,9 +251,9 @@ fn passphrase(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Reads the private TLS key, or creates it. Returns the public key in base64.
-fn tls_key(path: &Path) -> Result<String, Failure> {
-    let key = match file::read_private(path) {
+/// Reads the private TLS key, or creates it.
+pub(super) fn tls_key(path: &Path) -> Result<KeyPair, Failure> {
+    Ok(match file::read_private(path) {
         Err(FileError::Missing { .. }) => {
             let key = KeyPair::generate().map_err(|error| {
                 let text = format!("cannot create a TLS key: {error}");
@@ -233,8 +271,7 @@ fn tls_key(path: &Path) -> Result<String, Failure> {
                     .hint("move the file away, and repeat the command: it creates a new key")
             })?
         }
-    };
-    Ok(BASE64_STANDARD.encode(key.subject_public_key_info()))
+    })
 }
 
 /// Writes the public file. An existing file must say the same.
@@ -278,6 +315,7 @@ mod tests {
     /// Arguments for a node with an empty program.
     fn node(folder: &Path) -> Enrol {
         Enrol {
+            request: None,
             role: PartyRole::Node,
             name: "n1".to_owned(),
             folder: folder.join("redlatch"),

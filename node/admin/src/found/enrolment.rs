@@ -10,7 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use redlatch_client::Failure;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::{Role, file, text};
-use redlatch_types::records::ActorKind;
+use redlatch_types::records::{self, ActorKind};
 use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, Name, PublicKey};
 use serde::de::DeserializeOwned;
@@ -135,10 +135,12 @@ impl Enrolment {
 
     /// A short text over the whole content, which two people compare by voice: 24 hexadecimal digits in groups of four.
     pub(crate) fn fingerprint(&self) -> String {
-        let content = serde_json::to_vec(self).expect("texts and numbers are JSON");
-        let digits = Digest::of(&content).to_string();
-        let groups: Vec<&str> = (0..6).map(|n| &digits[4 * n..4 * n + 4]).collect();
-        groups.join(" ")
+        records::fingerprint(&Digest::of(&self.to_json()))
+    }
+
+    /// The content that the fingerprint covers, and that an admission contains.
+    pub(crate) fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("texts and numbers are JSON")
     }
 
     /// Accepts capitals and blanks where they have no meaning.
@@ -382,7 +384,7 @@ pub(crate) fn print(enrolment: &Enrolment) -> Result<String, Failure> {
         Failure::new(ExitCode::Error, text)
     })?;
     Ok(format!(
-        "# The public keys of {}, for `redlatch found plan`. This file contains no secret.\n{content}",
+        "# The public keys of {}, for `redlatch found plan` or `redlatch admit`. This file contains no secret.\n{content}",
         enrolment.party()
     ))
 }

@@ -23,7 +23,7 @@ use redlatch_types::{Canonical, Name};
 use super::check::{problems, tolerances, warnings};
 use super::enrolment::{self, Enrolment};
 use super::plan::{self, Passkey, Plan, SentinelRules};
-use crate::found::init::stops::{branches, own_resources};
+use crate::found::init::stops::{added_branches, branches, own_resources};
 
 /// Validity of new certificates.
 const CERTIFICATE_DAYS: u32 = 365;
@@ -85,13 +85,13 @@ fn gather(arguments: &Gather) -> Result<Plan, Failure> {
 
 /// A public file.
 #[derive(Debug)]
-enum Public {
+pub(crate) enum Public {
     Enrolment(Box<Enrolment>),
     Passkey(Box<HumanKeyV1>),
 }
 
 /// Reads a public file. Its content says what it is, because passkeys and private keys have the same ending.
-fn read(path: &Path) -> Result<Public, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Public, Failure> {
     let bytes = file::read_file(path)?;
     if let Ok(key) = HumanKeyV1::from_canonical(&bytes) {
         return Ok(Public::Passkey(Box::new(key)));
@@ -133,6 +133,7 @@ pub(super) fn draft(
         .iter()
         .filter(|it| **it != AttestationClass::Software);
     let mut allowed: Vec<String> = repositories.iter().map(|it| branches(it)).collect();
+    allowed.push(added_branches());
     allowed.extend(own_resources());
     Plan {
         version: plan::VERSION,

@@ -116,7 +116,7 @@ fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
     })
 }
 
-fn node(party: &Enrolment, number: u64) -> Result<RosterNode, Failure> {
+pub(crate) fn node(party: &Enrolment, number: u64) -> Result<RosterNode, Failure> {
     Ok(RosterNode {
         node_id: NodeId(number),
         name: name(party)?,
@@ -124,6 +124,8 @@ fn node(party: &Enrolment, number: u64) -> Result<RosterNode, Failure> {
         log_key: key(party, "log")?,
         cosigner_key: key(party, "cosigner")?,
         record_key: key(party, "record")?,
+        admission_optional: None,
+        joining_optional: None,
     })
 }
 
@@ -136,6 +138,7 @@ fn verifier(plan: &Plan, party: &Enrolment, identifier: u16) -> Result<RosterVer
         witness_key: key(party, "witness")?,
         builds_digest: builds_digest(plan, PartyRole::Verifier),
         policy_digest: no_policy()?,
+        admission_optional: None,
     })
 }
 
@@ -183,6 +186,7 @@ fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failu
             created_at,
             revoked_at_optional: None,
             person_optional: None,
+            admission_optional: None,
         });
     }
     Ok(subjects)
@@ -224,11 +228,11 @@ fn relying_parties(plan: &Plan) -> Result<Vec<RelyingPartyV1>, Failure> {
 }
 
 /// The name of a party, in the type that its record needs.
-fn name<T: FromStr<Err: Display>>(party: &Enrolment) -> Result<T, Failure> {
+pub(crate) fn name<T: FromStr<Err: Display>>(party: &Enrolment) -> Result<T, Failure> {
     parsed(&format!("name of {}", party.party()), &party.name)
 }
 
-fn key(party: &Enrolment, purpose: &str) -> Result<PublicKey, Failure> {
+pub(crate) fn key(party: &Enrolment, purpose: &str) -> Result<PublicKey, Failure> {
     let place = format!("{purpose} key of {}", party.party());
     match party.keys.get(purpose) {
         Some(key) => parsed(&place, key),

@@ -5,9 +5,15 @@
 //!   NAME.enrol, keys/, tls/tls.key ─┴▶ .install/ (all files, checked) ─▶ renamed into the folder, `bundle` last
 //! ```
 //!
+//! The file of an admission takes the place of the bundle. A later admission renews the certificate.
+//!
 //! A command that was cut off leaves no file `bundle`, so a repeat writes everything again. A repeat of an installed
 //! bundle writes only what is missing.
 
+pub(crate) mod public_file;
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpListener, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -23,17 +29,16 @@ use redlatch_link::config::ENV_PREFIX;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::keys::load_key;
-use redlatch_link::world;
+use redlatch_link::setup;
 use redlatch_terminal::Done;
 use redlatch_terminal::output::{self, Format, note};
-use redlatch_types::Canonical;
 
-use super::bundle::Bundle;
-use super::certificates;
 use super::configs::{self, HostSettings, Repository};
 use super::enrolment::{self, Enrolment, PartyRole};
-use super::plan::Plan;
+
 use crate::found::init;
+use crate::found::init::verifiers::GitHost;
+use public_file::{CERTIFICATE, PublicFile};
 
 /// Default folder of a process's store.
 const DATA: &str = "/var/lib/redlatch/data";
@@ -45,7 +50,8 @@ const NEW_VERSION: &str = ".new";
 /// Options of `redlatch install`.
 #[derive(Args)]
 pub struct Install {
-    /// The bundle that the root has signed.
+    /// The bundle that the root has signed, or the file that `redlatch admit` has written.
+    #[arg(value_name = "FILE")]
     bundle: PathBuf,
     /// Folder in which this host was enrolled. All files are written there.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
@@ -54,17 +60,72 @@ pub struct Install {
     /// command-line tool, `state` in --folder.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// The bundle's fingerprint, as the root's holder reads it out. Without this option the command asks.
+    /// The file's fingerprint, as its sender reads it out. Without this option the command asks.
     #[arg(long, value_name = "TEXT")]
     fingerprint: Option<String>,
     /// IP address on which the process accepts calls from other hosts, for example 0.0.0.0 in a container. Default: the
     /// enrolled address.
     #[arg(long, value_name = "IP")]
     listen: Option<IpAddr>,
-    /// The repository that a verifier judges, and the path or URL from which it fetches candidates. For a gate, the
-    /// repository that it protects.
+    /// A repository that a verifier judges, and the path or URL from which it fetches candidates; may be repeated. For a
+    /// gate, the repository that it protects.
     #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
-    repository: Option<Repository>,
+    repository: Vec<Repository>,
+    /// A verifier fetches added repositories only below this URL or folder; may be repeated. Default: beside each
+    /// --repository.
+    #[arg(long, value_name = "PREFIX")]
+    fetch_from: Vec<String>,
+    /// File with the token for these places, if they use HTTPS.
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// File with the private key for these places, if they use ssh.
+    #[arg(long, value_name = "FILE")]
+    ssh_key: Option<PathBuf>,
+    /// Also install an admitted gate in this bare repository.
+    #[arg(long, value_name = "PATH")]
+    repo: Option<PathBuf>,
+    /// Certificate of your company's authority for an admitted party. Default: the party signs its own.
+    #[arg(long, value_name = "PEM")]
+    certificate: Option<PathBuf>,
+}
+
+impl Install {
+    /// Whether an option sets something in a configuration file.
+    fn has_settings(&self) -> bool {
+        self.data.is_some()
+            || self.listen.is_some()
+            || !self.repository.is_empty()
+            || !self.fetch_from.is_empty()
+    }
+
+    /// The places from which a verifier fetches, each with the login that fits it.
+    fn git_hosts(&self) -> Result<Vec<GitHost>, Failure> {
+        let mut prefixes: BTreeSet<&str> = self.fetch_from.iter().map(String::as_str).collect();
+        if prefixes.is_empty() {
+            let sources = self.repository.iter().filter_map(|it| it.source.to_str());
+            let beside = |it: &str| it.trim_end_matches('/').rfind(['/', ':']);
+            prefixes.extend(sources.filter_map(|it| it.get(..=beside(it)?)));
+        }
+        let host = |prefix: &str| {
+            let is_http = prefix.starts_with("https://") || prefix.starts_with("http://");
+            let login = |file: &Option<PathBuf>, fits: bool| {
+                file.as_deref()
+                    .filter(|_| fits)
+                    .map_or(Ok(PathBuf::new()), absolute)
+            };
+            let end = if prefix.ends_with(['/', ':']) {
+                ""
+            } else {
+                "/"
+            };
+            Ok(GitHost {
+                prefix: format!("{prefix}{end}"),
+                token_file: login(&self.token_file, is_http)?,
+                ssh_key: login(&self.ssh_key, !is_http && prefix.contains(':'))?,
+            })
+        };
+        prefixes.into_iter().map(host).collect()
+    }
 }
 
 /// Parses `NAME=PATH-OR-URL`. Makes a path absolute, because the process runs in another folder.
@@ -82,15 +143,15 @@ fn repository(text: &str) -> Result<Repository, String> {
 
 /// Runs `redlatch install`.
 pub fn run(arguments: &Install, format: Format) -> Done {
-    let bundle = Bundle::read(&arguments.bundle)?;
-    let installation = Installation::new(arguments, &bundle)?;
+    let public = PublicFile::read(&arguments.bundle)?;
+    let installation = Installation::new(arguments, &public)?;
     installation.confirm()?;
     let files = installation.write()?;
     let check = installation.check_by_process();
     let answer = InstalledParty {
         party: installation.party.party(),
-        organism: bundle.plan.organism.clone(),
-        fingerprint: bundle.fingerprint(),
+        organism: public.genesis().organism_name.to_string(),
+        fingerprint: public.fingerprint(),
         folder: installation.folder.display().to_string(),
         written: files.written,
         kept: files.kept,
@@ -113,7 +174,7 @@ pub fn run(arguments: &Install, format: Format) -> Done {
 
 fn table(answer: &InstalledParty) -> String {
     let written = match answer.written.is_empty() {
-        true => "nothing: this bundle is already installed".to_owned(),
+        true => "nothing: this file is already installed".to_owned(),
         false => answer.written.join(", "),
     };
     let checked = match answer.checked {
@@ -130,17 +191,19 @@ fn table(answer: &InstalledParty) -> String {
     ])
 }
 
-/// One party on its host, and the bundle that it installs.
+/// One party on its host, and the file that it installs.
 struct Installation<'a> {
     arguments: &'a Install,
-    bundle: &'a Bundle,
+    public: &'a PublicFile,
     party: Enrolment,
     /// Absolute path of the party's folder.
     folder: PathBuf,
     /// Absolute path of the process's data.
     data: PathBuf,
-    /// Whether exactly this bundle is already installed.
+    /// Whether exactly this file is already installed.
     is_repeat: bool,
+    /// Whether the file renews the admission of a party that is installed.
+    is_renewal: bool,
 }
 
 /// Names of files, relative to the party's folder.
@@ -156,12 +219,29 @@ impl<'a> Installation<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the bundle is not for this host, or if the host has data of another organism.
-    fn new(arguments: &'a Install, bundle: &'a Bundle) -> Result<Installation<'a>, Failure> {
+    fn new(arguments: &'a Install, public: &'a PublicFile) -> Result<Installation<'a>, Failure> {
         let folder = absolute(&arguments.folder)?;
-        let installed = file::read_if_exists(&folder.join("bundle"))?;
-        let is_repeat = installed == Some(bundle.envelope.to_canonical());
-        let party = own_party(&folder, is_repeat)?;
-        check_enrolled(&party, &bundle.plan)?;
+        let is_repeat =
+            file::read_if_exists(&folder.join(public.name()))? == Some(public.to_bytes());
+        let is_admission = matches!(public, PublicFile::Admission(_));
+        let is_installed = ["bundle", "admission"]
+            .iter()
+            .any(|it| folder.join(it).exists());
+        let is_renewal = is_admission && is_installed && !is_repeat;
+        if is_renewal {
+            check_same_organism(&folder, public)?;
+        }
+        let party = own_party(&folder, is_repeat || is_renewal)?;
+        public.check_party(&party)?;
+        if arguments.repo.is_some() && !(is_admission && party.role == PartyRole::Gate)
+            || arguments.certificate.is_some() && !is_admission
+        {
+            return Err(Failure::new(
+                ExitCode::Usage,
+                "--repo is only for an admitted gate, and --certificate for an admitted party",
+            )
+            .hint("repeat the command without this option"));
+        }
         let is_service = party.role.has_seat() || party.role == PartyRole::Gate;
         let data = match &arguments.data {
             Some(data) => absolute(data)?,
@@ -169,9 +249,9 @@ impl<'a> Installation<'a> {
             None => folder.join("state"),
         };
         if !is_repeat {
-            check_certificate(&party, bundle)?;
+            public.check_validity(&party)?;
         }
-        if !is_repeat && !init::is_empty(&data)? {
+        if !is_repeat && !is_renewal && !init::is_empty(&data)? {
             let text = format!("{} has the data of another installation", data.display());
             return Err(Failure::new(ExitCode::Refused, text).hint(
                 "install the bundle that this host has, or choose an empty folder with --data; delete the data only if \
@@ -180,62 +260,53 @@ impl<'a> Installation<'a> {
         }
         Ok(Installation {
             arguments,
-            bundle,
+            public,
             party,
             folder,
             data,
             is_repeat,
+            is_renewal,
         })
     }
 
-    /// Compares the bundle's fingerprint with the one that the root's holder reads out. Does not ask again for an
-    /// installed bundle.
+    /// Compares the file's fingerprint with the one that its sender reads out. Does not ask again for an installed file.
     fn confirm(&self) -> Result<(), Failure> {
-        let fingerprint = self.bundle.fingerprint();
-        let organism = &self.bundle.plan.organism;
+        let (fingerprint, sender) = (self.public.fingerprint(), self.public.sender());
+        let organism = &self.public.genesis().organism_name;
         note(&format!(
             "organism     {organism}\nfingerprint  {fingerprint}"
         ));
         let is_same = match &self.arguments.fingerprint {
             Some(given) => digits(given) == digits(&fingerprint),
-            None => self.is_repeat || ask()?,
+            None => self.is_repeat || ask(sender)?,
         };
         if is_same {
             return Ok(());
         }
-        let text = "the fingerprint is not the one that the root's holder reads out: nothing was installed";
-        Err(Failure::new(ExitCode::Refused, text).hint(
-            "get the bundle again from the root's holder, and compare the fingerprint by voice",
-        ))
+        let text = format!(
+            "the fingerprint is not the one that {sender} reads out: nothing was installed"
+        );
+        Err(Failure::new(ExitCode::Refused, text).hint(format!(
+            "get the file again from {sender}, and compare the fingerprint by voice"
+        )))
     }
 
-    /// All files with their content. `bundle` is the last one, so it exists only after a complete installation.
+    /// All files with their content.
     fn files(&self) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
-        let bundle = self.bundle;
-        let policy = init::policy(&bundle.genesis)?.to_string();
-        let certificate = certificate(bundle, &self.party)?;
-        let mut files = vec![
-            ("genesis.cbor", bundle.record.genesis.to_canonical()),
-            ("trust-policy.txt", policy.into_bytes()),
-            ("tls/ca.pem", bundle.record.authority.0.clone()),
-            ("tls/tls.pem", certificate.to_vec()),
-        ];
-        if let Some(builds) = configs::builds(&bundle.plan, self.party.role) {
-            files.push(("builds.txt", builds.into_bytes()));
-        }
         let host = HostSettings {
             data: self.data.clone(),
             listen: self.listen_address()?,
-            repository: self.arguments.repository.clone(),
+            repositories: self.arguments.repository.clone(),
+            git_hosts: self.arguments.git_hosts()?,
+            diagnostics: None,
+            authenticator: PathBuf::new(),
         };
-        let configs = configs::print(&self.party, bundle, &host)?;
-        files.extend(
-            configs
-                .into_iter()
-                .map(|(name, text)| (name, text.into_bytes())),
-        );
-        files.push(("bundle", bundle.envelope.to_canonical()));
-        Ok(files)
+        self.public.files(
+            &self.party,
+            &self.folder,
+            &host,
+            self.arguments.certificate.as_deref(),
+        )
     }
 
     /// The address on which a seat accepts calls. An enrolled host name must lead to an address of this host.
@@ -245,7 +316,7 @@ impl<'a> Installation<'a> {
         if let Some(address) = known {
             return Ok(address);
         }
-        if !self.party.role.has_seat() {
+        if !self.party.role.has_seat() || self.is_renewal && !self.arguments.has_settings() {
             return Ok(Ipv4Addr::LOCALHOST.into());
         }
         let addresses = (host, 0).to_socket_addrs().into_iter().flatten();
@@ -296,29 +367,43 @@ impl<'a> Installation<'a> {
             return Ok(Some(name.to_owned()));
         };
         let is_config = name.ends_with(".toml");
-        let has_settings = self.arguments.data.is_some()
-            || self.arguments.listen.is_some()
-            || self.arguments.repository.is_some();
-        Ok(if existing == bytes {
+        let is_wanted = match name {
+            CERTIFICATE => self.is_renewal || self.arguments.certificate.is_some(),
+            "tls/roster.cbor" | "admission" => true,
+            _ => is_config && self.arguments.has_settings(),
+        };
+        Ok(if existing == bytes || self.is_renewal && !is_wanted {
             None
         } else if is_config && configs::is_edited(&existing) {
             Some(format!("{name}{NEW_VERSION}"))
-        } else if self.is_repeat && !(is_config && has_settings) {
-            // Certificate and trust policy may be newer than the bundle.
+        } else if self.is_repeat && !is_wanted {
+            // Certificate and trust policy may be newer than the file.
             None
         } else {
             Some(name.to_owned())
         })
     }
 
-    /// Lets the process check its configuration. Returns its message if it rejects the configuration, and `None` if its
-    /// program is not on this host.
+    /// Lets the process check its configuration, or lets the gate install itself. Returns its message if it rejects the
+    /// configuration, and `None` if its program is not on this host.
     fn check_by_process(&self) -> Option<Result<(), String>> {
         let role = self.party.role;
-        if !role.has_seat() {
-            return None;
-        }
-        let name = format!("redlatch-{role}");
+        let (name, words): (String, Vec<&OsStr>) = match &self.arguments.repo {
+            Some(repo) => (
+                "redlatch".to_owned(),
+                vec![
+                    "gate".as_ref(),
+                    "install".as_ref(),
+                    "--repo".as_ref(),
+                    repo.as_ref(),
+                ],
+            ),
+            None if role.has_seat() => (
+                format!("redlatch-{role}"),
+                vec!["config".as_ref(), "check".as_ref()],
+            ),
+            None => return None,
+        };
         let this_executable = std::env::current_exe().ok();
         let beside = this_executable.map(|it| it.with_file_name(&name));
         let program = beside.filter(|it| it.is_file());
@@ -331,7 +416,7 @@ impl<'a> Installation<'a> {
         command
             .arg("--config")
             .arg(self.folder.join(format!("{role}.toml")))
-            .args(["config", "check"])
+            .args(words)
             .stdin(Stdio::null());
         let output = command.output().ok()?;
         Some(match output.status.success() {
@@ -340,7 +425,27 @@ impl<'a> Installation<'a> {
         })
     }
 
+    /// What an admitted party does next.
+    fn next_step_after_admission(&self) -> String {
+        let (folder, role) = (self.folder.display(), self.party.role);
+        match role {
+            PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*'".to_owned(),
+            PartyRole::Gate if self.arguments.repo.is_some() => {
+                "systemctl enable --now redlatch-gate@REPOSITORY".to_owned()
+            }
+            PartyRole::Gate => {
+                format!("redlatch --config {folder}/gate.toml gate install --repo PATH")
+            }
+            _ if role.has_seat() && self.is_renewal => format!("systemctl reload redlatch-{role}"),
+            _ if role.has_seat() => format!("systemctl enable --now --no-block redlatch-{role}"),
+            _ => format!("export REDLATCH_CONFIG={folder}/client.toml; redlatch status"),
+        }
+    }
+
     fn next_step(&self) -> String {
+        if matches!(self.public, PublicFile::Admission(_)) {
+            return self.next_step_after_admission();
+        }
         let folder = self.folder.display();
         match self.party.role {
             PartyRole::Node | PartyRole::Verifier | PartyRole::Sentinel | PartyRole::Actuator => {
@@ -450,56 +555,22 @@ fn other_key(path: &Path, party: &Enrolment) -> Failure {
         .hint("restore the key; if it is lost, enrol this host again and have a new bundle signed")
 }
 
-/// Checks that the organism was founded with exactly this enrolment.
-fn check_enrolled(party: &Enrolment, plan: &Plan) -> Result<(), Failure> {
-    let name = party.party();
-    let refuse = |text: String, hint: &str| Err(Failure::new(ExitCode::Refused, text).hint(hint));
-    match plan.parties.iter().find(|it| it.party() == name) {
-        Some(enrolled) if enrolled == party => Ok(()),
-        Some(_) => refuse(
-            format!(
-                "{}.enrol differs from what the root has signed for {name}",
-                party.name
-            ),
-            "restore the file that was sent to the root's holder, or have a new bundle signed with this one",
-        ),
-        None => refuse(
-            format!("the bundle is for other hosts: it does not name {name}"),
-            "get the bundle of this host's organism from the root's holder",
-        ),
-    }
-}
-
-/// The certificate of a party in the bundle, as PEM.
-fn certificate<'a>(bundle: &'a Bundle, party: &Enrolment) -> Result<&'a [u8], Failure> {
-    let name = party.party();
-    let mut all = bundle.record.certificates.iter();
-    let own = all.find(|it| it.party.as_str() == name);
-    own.map(|it| it.certificate.as_ref()).ok_or_else(|| {
-        let text = format!("the bundle has no certificate for {name}");
-        Failure::new(ExitCode::Refused, text).hint("ask the root's holder for a complete bundle")
-    })
-}
-
-/// Checks that the other parties would accept the certificate in the bundle now.
-fn check_certificate(party: &Enrolment, bundle: &Bundle) -> Result<(), Failure> {
-    let (authority, organism) = (&bundle.record.authority.0, bundle.genesis.organism_id());
-    let own = certificate(bundle, party)?;
-    let validity = certificates::check(authority, organism, party, own)?.validity();
-    let now = world::now_unix_ms();
-    let (what, at, hint) = if now >= validity.expires_at_ms {
-        let hint =
-            "check the clock of this host; if it is right, ask the root's holder for a new bundle";
-        ("expired at", validity.expires_at_ms, hint)
-    } else if now < validity.starts_at_ms {
-        let hint = "set the clock of this host, then repeat the command";
-        ("is not valid before", validity.starts_at_ms, hint)
-    } else {
+/// Refuses to mix the files of two organisms.
+fn check_same_organism(folder: &Path, public: &PublicFile) -> Result<(), Failure> {
+    let installed = setup::read_genesis(&folder.join("genesis.cbor"))?;
+    let (own, other) = (
+        installed.record().organism_id(),
+        public.genesis().organism_id(),
+    );
+    if own == other {
         return Ok(());
-    };
-    let (name, at) = (party.party(), output::time(at));
-    let text = format!("the certificate of {name} {what} {at}");
-    Err(Failure::new(ExitCode::Refused, text).hint(hint))
+    }
+    let text = format!(
+        "the file is for organism {other}, but {} belongs to {own}",
+        folder.display()
+    );
+    Err(Failure::new(ExitCode::Refused, text)
+        .hint("for a second organism, enrol a new party in another --folder"))
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, Failure> {
@@ -516,14 +587,15 @@ fn digits(fingerprint: &str) -> String {
 }
 
 /// Asks whether the fingerprints are the same. Only the full word `same` counts as yes.
-fn ask() -> Result<bool, Failure> {
+fn ask(sender: &str) -> Result<bool, Failure> {
     let stdin = io::stdin();
     if !stdin.is_terminal() {
         let text = "cannot ask for the fingerprint: standard input is not a terminal";
-        return Err(Failure::new(ExitCode::Usage, text)
-            .hint("pass the fingerprint that the root's holder reads out with --fingerprint"));
+        return Err(Failure::new(ExitCode::Usage, text).hint(format!(
+            "pass the fingerprint that {sender} reads out with --fingerprint"
+        )));
     }
-    let question = "type `same` if the root's holder reads out the same fingerprint: ";
+    let question = format!("type `same` if {sender} reads out the same fingerprint: ");
     let _ = write!(io::stderr().lock(), "{question}");
     let mut line = String::new();
     stdin.lock().read_line(&mut line).map_err(|error| {

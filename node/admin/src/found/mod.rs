@@ -8,13 +8,14 @@
 //!
 //! Every private key is drawn on the host that uses it. Only public files travel.
 
+pub(crate) mod admission;
 pub(crate) mod bundle;
-mod certificates;
+pub(crate) mod certificates;
 pub(crate) mod check;
 pub(crate) mod configs;
 pub mod enrol;
 pub(crate) mod enrolment;
-mod gather;
+pub(crate) mod gather;
 pub(crate) mod genesis;
 pub mod init;
 pub mod install;

@@ -52,7 +52,7 @@ const COMMENTS: [(&str, &str); 11] = [
     (
         "[sentinel]",
         "What the sentinel lets intents change, as REPOSITORY:PREFIX. Resets and changes of the organism\n\
-         need the lines that begin with \"organism:\".",
+         need the lines that begin with \"organism:\". The repository * means all that persons add later.",
     ),
     (
         "[[parties]]",
@@ -98,7 +98,7 @@ impl Plan {
 }
 
 /// The sentinel's rules: the section `[rules]` of its configuration.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SentinelRules {
     /// What an intent may change, as `realm:path-prefix`.

@@ -35,6 +35,8 @@ pub(super) fn of(files: &NodeFiles) -> RosterNode {
         log_key: files.keys.log.public_key(),
         cosigner_key: files.keys.cosigner.public_key(),
         record_key: files.keys.record.public_key(),
+        admission_optional: None,
+        joining_optional: None,
     }
 }
 
@@ -43,10 +45,10 @@ pub(super) fn text(node: &RosterNode) -> String {
     let RosterNode {
         node_id,
         name,
-        seat: _,
         log_key,
         cosigner_key,
         record_key,
+        ..
     } = node;
     format!(
         "# The public record of a node, for `redlatch node join`. It contains no secret.\n\
@@ -88,6 +90,8 @@ fn parse(text: &str) -> Result<RosterNode, String> {
         log_key: key("log_key", &file_content.log_key)?,
         cosigner_key: key("cosigner_key", &file_content.cosigner_key)?,
         record_key: key("record_key", &file_content.record_key)?,
+        admission_optional: None,
+        joining_optional: None,
     })
 }
 
@@ -106,6 +110,8 @@ mod tests {
             log_key: key(1),
             cosigner_key: key(2),
             record_key: key(3),
+            admission_optional: None,
+            joining_optional: None,
         }
     }
 

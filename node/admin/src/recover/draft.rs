@@ -19,7 +19,7 @@ use redlatch_model::view;
 use redlatch_terminal::Done;
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_tiles::TileFolder;
-use redlatch_types::limits::VOTERS_MIN;
+use redlatch_types::limits::{ADMISSION_LEVEL, VOTERS_MIN};
 use redlatch_types::records::{
     ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat,
 };
@@ -215,14 +215,16 @@ fn recovery(
     acts: &[Signed<RootActV1>],
     last_number: u64,
 ) -> RecoveryV1 {
-    // A subject with the same key needs no change. An earlier run may have noted a key that the kept leaves have
-    // replaced since.
+    // An earlier run may have noted a record that the kept leaves have replaced since.
     let changes_something = |subject: &&ClientIdentityV1| {
         let known = kept.enrolled(&subject.subject_id);
         known.is_some_and(|known| {
-            let has_new_key =
-                subject.public_key != known.public_key && subject.created_at >= known.created_at;
-            subject.revoked_at_optional.is_some() || has_new_key
+            let has_other_terms = kept.feature_level >= ADMISSION_LEVEL
+                && (subject.scopes != known.scopes
+                    || subject.admission_optional != known.admission_optional);
+            let differs = subject.public_key != known.public_key || has_other_terms;
+            subject.revoked_at_optional.is_some()
+                || differs && subject.created_at >= known.created_at
         })
     };
     let subjects = findings.subjects.iter().filter(changes_something);
@@ -357,6 +359,16 @@ fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<
         ..node.clone()
     });
     roster.nodes.sort_by_key(|it| it.node_id);
+    // No joining node can replace the old one any more.
+    for joining in roster
+        .nodes
+        .iter_mut()
+        .filter_map(|it| it.joining_optional.as_mut())
+    {
+        joining
+            .replaces_optional
+            .take_if(|it| *it == replaced.node_id);
+    }
     Ok(())
 }
 

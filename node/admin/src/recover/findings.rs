@@ -263,6 +263,7 @@ mod tests {
             created_at,
             revoked_at_optional: revoked.then_some(created_at),
             person_optional: None,
+            admission_optional: None,
         }
     }
 

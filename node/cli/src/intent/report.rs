@@ -30,6 +30,9 @@ pub(super) fn of(report: &IntentReport) -> String {
     if !decision.proven && !decision.votes.is_empty() {
         text += &format!("\n{NOT_PROVEN_NOTE}\n");
     }
+    for end in &report.earlier {
+        text += &output::lines(&[("earlier", end.clone())]);
+    }
     if !report.advice.is_empty() {
         text += "\n";
         text += &advice::text(&report.advice, std::io::stdout());
@@ -218,6 +221,7 @@ mod tests {
             advice: Vec::new(),
             missing: Vec::new(),
             leaves: Vec::new(),
+            earlier: Vec::new(),
         }
     }
 

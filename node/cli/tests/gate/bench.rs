@@ -189,6 +189,7 @@ impl Bench {
             key: self.at(&format!("{name}.tls.key")),
             authority: self.at("ca.pem"),
             pins: self.pins.clone(),
+            roster: PathBuf::new(),
         }
     }
 

@@ -17,6 +17,8 @@ fn newcomer() -> RosterNode {
         log_key: key(104).public_key(),
         cosigner_key: key(114).public_key(),
         record_key: key(124).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     }
 }
 

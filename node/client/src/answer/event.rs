@@ -247,6 +247,15 @@ pub enum EventView {
         records: Decimal,
         by: String,
     },
+    Voided {
+        intent: String,
+        /// The change to the organism that has ended the intent.
+        transaction: String,
+    },
+    RepositoryAdded {
+        repository: String,
+        url: String,
+    },
     /// This build cannot read the leaf. It has no fields.
     #[serde(rename = "unknown to this build")]
     Unknown,

@@ -21,6 +21,52 @@ pub struct Governed {
     pub grounds: Vec<GovernedGround>,
     /// Who can decide about the organism.
     pub deciders: Vec<GovernedDecider>,
+    /// The repositories that persons have added.
+    pub repositories: Vec<GovernedRepository>,
+}
+
+/// A repository that persons have added.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct GovernedRepository {
+    pub repository: String,
+    pub url: String,
+}
+
+/// `admit`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Admitted {
+    /// Role and name, for example `agent/sam`.
+    pub party: String,
+    pub until: String,
+    /// The public file for `install`.
+    pub file: String,
+    /// Fingerprint of that file.
+    pub fingerprint: String,
+}
+
+/// `upgrade check`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Upgrade {
+    /// The level in force.
+    pub feature_level: Decimal,
+    /// The highest level of this tool.
+    pub supported_level: Decimal,
+    pub parties: Vec<PartyBuild>,
+    /// What is in the way.
+    pub obstacles: Vec<String>,
+    pub next: String,
+}
+
+/// What a node, verifier, sentinel or actuator runs.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct PartyBuild {
+    pub party: String,
+    /// Empty if the party does not say.
+    pub build_id: String,
+    /// The highest level of its build, or 0 for a level below 9. `None` if it does not answer.
+    pub supported_level: Option<Decimal>,
+    /// Why it does not answer, or how it differs from its pins.
+    pub note: String,
 }
 
 /// `key status`.
@@ -61,6 +107,8 @@ pub struct GovernedSubject {
     pub scopes: Vec<String>,
     pub person: Option<String>,
     pub revoked: bool,
+    /// When its admission ends. `None` if it has a certificate of the authority.
+    pub admitted_until: Option<String>,
 }
 
 /// A grant, and how many of its actions are used.
@@ -74,6 +122,10 @@ pub struct GovernedGrant {
     pub budget: Decimal,
     pub committed: Decimal,
     pub expires_at: String,
+    pub resources: Vec<String>,
+    pub daily_budget: Option<Decimal>,
+    /// The tier that a restoration can give back.
+    pub restorable_tier: Option<String>,
 }
 
 /// A person's key.

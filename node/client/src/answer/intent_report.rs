@@ -21,6 +21,8 @@ pub struct IntentReport {
     pub decision: Decision,
     /// What the verifiers advise the persons who decide. Not proven.
     pub advice: Vec<Advice>,
+    /// How earlier intents for the same commit have ended, while persons decide. Not proven.
+    pub earlier: Vec<String>,
     /// What a decision still needs. Empty once the intent is decided.
     pub missing: Vec<String>,
     /// What the reader can do next, if anything.

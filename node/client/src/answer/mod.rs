@@ -52,8 +52,9 @@ pub use event::{EventView, Leaf};
 pub use failure::{Failed, FailureView};
 pub use founding::{Enrolled, EnrolledParty, FoundingPlan, Missing, SignedFounding};
 pub use governance::{
-    AppliedAct, DraftedAct, Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey,
-    GovernedNode, GovernedSubject, KeyStatus, SeatedVerifier, SignedAct,
+    Admitted, AppliedAct, DraftedAct, Governed, GovernedDecider, GovernedGrant, GovernedGround,
+    GovernedKey, GovernedNode, GovernedRepository, GovernedSubject, KeyStatus, PartyBuild,
+    SeatedVerifier, SignedAct, Upgrade,
 };
 pub use host::{
     AskedPeer, Diagnosis, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity,
@@ -126,6 +127,7 @@ macro_rules! answers {
 }
 
 answers![
+    Admitted,
     AppliedAct,
     Approved,
     Attested,
@@ -187,6 +189,7 @@ answers![
     Status,
     Stop,
     Submitted,
+    Upgrade,
     Valid,
     VerifiedJournal,
 ];

@@ -232,6 +232,10 @@ macro_rules! variants {
 }
 
 structures! {
+    Admitted { party, until, file, fingerprint }
+    GovernedRepository { repository, url }
+    PartyBuild { party, build_id, supported_level, note }
+    Upgrade { feature_level, supported_level, parties, obstacles, next }
     Advice { verifier, failure_domain, verdict, findings }
     Cause { name, outbox_epoch }
     Attested { verdict, findings, exit_code, digest, receipt, log, log_digest }
@@ -314,7 +318,7 @@ structures! {
     Serving { url }
     IntentReport {
         intent, state, summary, action, resource, change, proposer, executor, decision, advice, missing, next,
-        leaves
+        leaves, earlier
     }
     IntentLeaf { proven, leaf }
     Status {
@@ -364,11 +368,11 @@ structures! {
     SeatedVerifier { verifier, seat, domain, vote_key, may_be_down }
     Governed {
         mode, autonomy_epoch, constitution_epoch, roster_epoch, persons_required, nodes, subjects, grants, human_keys,
-        grounds, deciders
+        grounds, deciders, repositories
     }
     GovernedNode { node, number, seat }
-    GovernedSubject { subject, kind, scopes, person, revoked }
-    GovernedGrant { grant, subject, tier, mode, actions, budget, committed, expires_at }
+    GovernedSubject { subject, kind, scopes, person, revoked, admitted_until }
+    GovernedGrant { grant, subject, tier, mode, actions, budget, committed, expires_at, resources, daily_budget, restorable_tier }
     GovernedKey { key, person, device, class, location, revoked }
     GovernedGround { ground, cause }
     GovernedDecider { person, can_approve, may_be_absent, keys, needs_second_key }
@@ -444,6 +448,8 @@ variants! {
     Declined { intent, person, reason }
     Mission { mission, head, change }
     MissionsRecorded { records, by }
+    Voided { intent, transaction }
+    RepositoryAdded { repository, url }
     Unknown {}
 }
 

@@ -7,8 +7,10 @@ use redlatch_link::exit::ExitCode;
 use redlatch_types::Envelope;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
+use redlatch_types::limits::ADMISSION_LEVEL;
 use redlatch_types::records::FeatureSupportV1;
 
+use super::upgrade;
 use crate::answer::Level;
 use crate::client::Client;
 use crate::failure::{Failure, refused, unexpected_answer};
@@ -42,6 +44,20 @@ impl Client {
             let text = format!("the nodes run builds with different feature levels: {levels:?}");
             return Err(Failure::new(ExitCode::Refused, text)
                 .hint("first install the same build on every node"));
+        }
+        if lowest >= ADMISSION_LEVEL && in_force.feature_level < lowest {
+            let parties = upgrade::builds(client).await;
+            let others =
+                upgrade::behind(&parties, lowest).filter(|it| !it.party.starts_with("node/"));
+            let old: Vec<&str> = others.map(|it| it.party.as_str()).collect();
+            if !old.is_empty() {
+                let text = format!(
+                    "these parties could not follow the journal at level {lowest}: {}",
+                    old.join(", ")
+                );
+                return Err(Failure::new(ExitCode::Refused, text)
+                    .hint("redlatch upgrade check shows the next step"));
+            }
         }
         let command = RawCommand::RaiseFeatureLevel(supports);
         let submitted = client.submit(&command).await?;

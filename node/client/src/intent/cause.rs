@@ -8,12 +8,15 @@ use std::time::Duration;
 
 use futures::future::join;
 use redlatch_ballot::tally::Floors;
+use redlatch_journal::IndexKey;
 use redlatch_journal::summary;
 use redlatch_link::exit::ExitCode;
 use redlatch_model::view::void_reason;
 use redlatch_proto::v1;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::{Event, Ground};
 use redlatch_types::records::{AuthorityVariant, SovereignActionIntentV1, Text, Verdict};
-use redlatch_types::{Bytes, IntentDigest, Refusal};
+use redlatch_types::{AutonomyEpoch, Bytes, Canonical, IntentDigest, LatchNumber, Refusal};
 
 use super::votes;
 use crate::client::Client;
@@ -62,7 +65,7 @@ const HINTS: [(&str, &str); 17] = [
     (ALREADY_LANDED, "there is nothing to land"),
     (
         GRANT_ENDED,
-        "see redlatch governance; persons give a new grant with redlatch propose grant promote --subject NAME --action land --risk low --resource REPOSITORY:refs/heads/, and raise it to tier A3 with --replaces",
+        "see redlatch governance; an operator renews it with redlatch propose grant renew SUBJECT; until then persons can decide a landing: redlatch land --ask",
     ),
     (
         RESERVED,
@@ -187,11 +190,11 @@ impl Surroundings {
 
     fn ended_grant(&self, intent: &SovereignActionIntentV1, now: u64) -> Option<Refusal> {
         let id = intent.applicable_grant_id?;
-        let (grant, committed) = self.rules.grants.iter().find(|(it, _)| it.id() == id)?;
+        let (grant, _) = self.rules.grants.iter().find(|(it, _)| it.id() == id)?;
         if now >= grant.expires_at {
             return Some(Refusal::Expired);
         }
-        (*committed >= grant.budget).then_some(Refusal::BudgetExceeded)
+        (!self.rules.allows_more(grant, now)).then_some(Refusal::BudgetExceeded)
     }
 }
 
@@ -380,6 +383,67 @@ pub async fn check_approvable(
         Some(cause) if cause.prospect == Prospect::Over && progress.stage == UNDECIDED_STAGE => {
             Err(cause.failure())
         }
+        _ if progress.stage != UNDECIDED_STAGE && is_voided(client, digest).await => {
+            Err(Cause::of_refusal(Refusal::EpochFenced).failure())
+        }
         _ => Ok(()),
+    }
+}
+
+/// Whether a change to the organism has ended the intent.
+async fn is_voided(client: &Client, intent: IntentDigest) -> bool {
+    let end = client
+        .nodes
+        .leaf(
+            At::IndexKey(IndexKey::Ended(intent).to_bytes()),
+            NODE_TIMEOUT,
+        )
+        .await;
+    end.is_ok_and(|(_, leaf)| matches!(Event::from_canonical(&leaf), Ok(Event::Voided(..))))
+}
+
+/// The stops and the epoch at the time of a proposal. They tell a change of the organism from a stop.
+pub struct Circumstances {
+    epoch: AutonomyEpoch,
+    stops: (LatchNumber, u64, Vec<Ground>),
+}
+
+impl Circumstances {
+    /// The circumstances under these rules.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn of(client: &Client, rules: &InForce) -> Result<Circumstances, Failure> {
+        let latch = client.signed_status().await?.record().latch_epoch;
+        Ok(Circumstances {
+            epoch: rules.epoch.autonomy_epoch,
+            stops: (latch, rules.root_acts, rules.grounds.clone()),
+        })
+    }
+
+    /// Whether a proposal has failed only because a change to the organism came between. Never after a stop.
+    pub async fn allow_another_proposal(&self, client: &Client, failure: &Failure) -> bool {
+        // A renewal or promotion gives the named grant another id.
+        let may_be_void = matches!(
+            failure.refusal,
+            Some(Refusal::EpochFenced | Refusal::Unauthorized)
+        ) || hint_in(&failure.text) == Some(AFTER_EPOCH);
+        if failure.code != ExitCode::Refused || !may_be_void {
+            return false;
+        }
+        client.restart_deadline();
+        // The node that answers first may not have applied the change yet.
+        for _ in client.nodes.members() {
+            let Ok(rules) = client.in_force().await else {
+                return false;
+            };
+            if rules.epoch.autonomy_epoch > self.epoch {
+                return Circumstances::of(client, &rules)
+                    .await
+                    .is_ok_and(|now| now.stops == self.stops);
+            }
+            client.nodes.prefer_next_node();
+        }
+        false
     }
 }

@@ -25,6 +25,8 @@ pub(super) enum IntentOutcome {
     Withdrawn(String),
     /// Persons declined the intent. Says who was last, and why.
     Declined(String),
+    /// A change to the organism has ended the intent while it waited.
+    Voided,
     /// The intent, or the decision on it, has expired.
     Expired,
     /// Decided, but not prepared yet.
@@ -76,6 +78,7 @@ impl IntentOutcome {
             Event::Declined(_, person, reason) => {
                 IntentOutcome::Declined(declined_by(person, reason))
             }
+            Event::Voided(..) => IntentOutcome::Voided,
             Event::EffectClaimed(..) => IntentOutcome::Claimed,
             Event::EffectWithheld(..) => IntentOutcome::Withheld,
             Event::RollbackOrdered(_) => IntentOutcome::Undoing(None),
@@ -108,6 +111,7 @@ impl IntentOutcome {
             IntentOutcome::Refused(_) => "refused",
             IntentOutcome::Withdrawn(_) => "withdrawn",
             IntentOutcome::Declined(_) => "declined",
+            IntentOutcome::Voided => "voided",
             IntentOutcome::Expired => "expired",
             IntentOutcome::Authorized => "authorized",
             IntentOutcome::Prepared => "prepared",
@@ -154,6 +158,9 @@ impl IntentOutcome {
             },
             IntentOutcome::Refused(refusal) => why(*refusal),
             IntentOutcome::Withdrawn(reason) | IntentOutcome::Declined(reason) => reason.clone(),
+            IntentOutcome::Voided => {
+                "another change to the organism came into force while it waited".to_owned()
+            }
             IntentOutcome::Expired => "expired before COMMIT".to_owned(),
             IntentOutcome::Authorized => match current_refusal {
                 Some(refusal) => {
@@ -239,6 +246,7 @@ impl IntentOutcome {
                 void.and_then(hint)
             }
             IntentOutcome::Declined(_) => Some(AFTER_DECLINE.to_owned()),
+            IntentOutcome::Voided => hint(Refusal::EpochFenced),
             IntentOutcome::Expired => hint(Refusal::Expired),
             IntentOutcome::Aborted(reason) => hint(refusal_of(reason)),
             IntentOutcome::Committed(_) if intent.payload.land().is_some() => {

@@ -28,6 +28,7 @@ use super::votes;
 use crate::answer::{Advice, Decimal, Decision, IntentLeaf, IntentReport, Leaf, Sentinel};
 use crate::client::Client;
 use crate::describe;
+use crate::escape;
 use crate::failure::Failure;
 
 /// A leaf of the journal about the intent.
@@ -67,9 +68,23 @@ impl Client {
     }
 }
 
-/// What the verifiers advise the persons who decide an intent. A node reports it, and nothing proves it.
+/// What the verifiers advise the persons who decide an intent. Reports how earlier intents for its commit have ended. A
+/// node says all this, and nothing proves it.
 pub(crate) async fn fetch_advice(client: &Client, intent: IntentDigest) -> Vec<Advice> {
-    votes::advice_of_node(&fetch_progress(client, intent).await.advice)
+    let progress = fetch_progress(client, intent).await;
+    for end in earlier_ends(&progress) {
+        client
+            .reporter()
+            .notice(format!("earlier: {}", escape::value(&end)));
+    }
+    votes::advice_of_node(&progress.advice)
+}
+
+fn earlier_ends(progress: &v1::ProgressResponse) -> Vec<String> {
+    let notes = progress.notes.iter();
+    notes
+        .filter_map(|it| Some(it.strip_prefix("earlier: ")?.to_owned()))
+        .collect()
 }
 
 async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFacts, Failure> {
@@ -231,6 +246,7 @@ fn report(facts: &IntentFacts) -> IntentReport {
         },
         decision,
         advice: votes::advice_of_node(&progress.advice),
+        earlier: earlier_ends(progress),
         missing,
         leaves: leaves.collect(),
     }

@@ -282,6 +282,9 @@ impl<'a> Watch<'a> {
             Event::Withdrawn(intent, _) if *intent == self.intent => {
                 return Err(aborted(position, &AbortReason::Withdrawn));
             }
+            Event::Voided(intent, _) if *intent == self.intent => {
+                return Err(aborted(position, &AbortReason::EpochFenced));
+            }
             Event::DeclineRecorded(intent, person, decline) if *intent == self.intent => {
                 let decline = declined_by(person, &decline.reason);
                 self.report(position, Step::Declined(decline));

@@ -163,6 +163,21 @@ impl<'a> Proposer<'a> {
         failure.hint(hint)
     }
 
+    /// Marks the proposal for persons, unless a grant reaches it or they decide anyway.
+    fn ask_persons(&self, proposal: &mut ProposalV1, now: u64) -> Result<(), Failure> {
+        let (rules, subject) = (self.in_force, &self.signer.subject.subject_id);
+        let grant = rules.grant(subject, &proposal.payload, now);
+        if grant.is_some_and(|it| rules.allows_more(it, now)) {
+            self.client
+                .reporter()
+                .notice("a grant reaches this landing, so --ask changes nothing");
+        } else if variant(rules, proposal) != Some(AuthorityVariant::Human) {
+            rules.check_admission_level("--ask")?;
+            (proposal.applicable_grant_id, proposal.asks_persons_optional) = (None, Some(true));
+        }
+        Ok(())
+    }
+
     async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {
         let (client, signer, plan) = (self.client, self.signer, self.plan);
         let payload = ActionPayload::Land(plan.land.clone());
@@ -174,6 +189,9 @@ impl<'a> Proposer<'a> {
         proposal.evidence = plan.evidence.iter().map(|it| it.digest).collect();
         proposal.evidence.sort();
         proposal.evidence.dedup();
+        if plan.ask {
+            self.ask_persons(&mut proposal, now)?;
+        }
         let variant = variant(self.in_force, &proposal);
         let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
         let has_grant = proposal.applicable_grant_id.is_some();
@@ -190,7 +208,8 @@ impl<'a> Proposer<'a> {
                 signer.freeze(stamp, request, &proposal)
             })
             .await?;
-        let explain = |refusal| freeze_failure(refusal, plan.mission.is_some(), has_grant);
+        let has_authority = has_grant || proposal.asks_persons_optional.is_some();
+        let explain = |refusal| freeze_failure(refusal, plan.mission.is_some(), has_authority);
         accepted_intent(submitted, explain)
     }
 }
@@ -201,6 +220,7 @@ fn variant(in_force: &InForce, proposal: &ProposalV1) -> Option<AuthorityVariant
     let clauses = &in_force.constitution.policy_clauses;
     let action = classify(proposal.ingress, payload, mode, FEATURE_LEVEL, clauses).ok()?;
     Some(match proposal.applicable_grant_id {
+        None if proposal.asks_persons_optional.is_some() => AuthorityVariant::Human,
         Some(_) => action.variant,
         None => action.without_grant(payload.class()).variant,
     })
@@ -216,12 +236,12 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
 }
 
 /// The failure for a refused freeze, with a hint that fits a landing.
-fn freeze_failure(refusal: Refusal, for_mission: bool, has_grant: bool) -> Failure {
+fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
     let hint = match refusal {
         Refusal::StaleHead => return Cause::over(refusal, BRANCH_MOVED).failure(),
-        Refusal::Unauthorized if !has_grant => {
-            "no grant reaches this landing: in this mode it needs tier A3, and a reset lowers grants to tier A0; see \
-             redlatch governance, and let persons raise it with redlatch propose grant promote"
+        Refusal::Unauthorized if !has_authority => {
+            "no grant reaches this landing: add --ask, and persons decide it. To land alone it takes tier A3, and a reset \
+             lowers grants to tier A0; see redlatch governance"
         }
         Refusal::Unauthorized if for_mission => {
             "only the mission's agent lands for it (redlatch mission show), through a gate of this repository"

@@ -431,6 +431,7 @@ mod tests {
             created_at: 0,
             revoked_at_optional: None,
             person_optional: None,
+            admission_optional: None,
         }
     }
 

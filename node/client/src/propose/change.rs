@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use redlatch_types::records::{ActionClass, Mode, ResolvePayload, ResourceScope, RiskClass, Tier};
 use redlatch_types::{Bytes, GrantId, HumanKeyId, Name, SubjectId};
 
+use super::grants::{Renewal, Restoration};
 use super::parse;
 use super::subject::Subject;
 use super::verifiers::Replace;
@@ -25,6 +26,10 @@ pub enum Change {
     },
     /// Give a first grant, or raise an existing grant by one tier.
     PromoteGrant(Box<Promotion>),
+    /// Give a grant a new budget and a new end.
+    RenewGrant(Renewal),
+    /// Raise grants again that a reset has lowered.
+    RestoreGrants(Restoration),
     /// Lower a grant to this tier.
     DemoteGrant(GrantId, Tier),
     /// Revoke a grant.
@@ -33,6 +38,8 @@ pub enum Change {
     EnrolSubject(Subject),
     /// Replace the key and the scopes of a subject.
     RotateSubject(Subject),
+    /// Replace the scopes of a subject. It keeps its key.
+    ScopeSubject(SubjectId, Vec<Name>),
     /// Revoke a subject permanently.
     RevokeSubject(SubjectId),
     /// Enrol the person's key whose public record is in this file.
@@ -87,6 +94,8 @@ pub struct Promotion {
     pub tier: Tier,
     /// How many actions may be committed under the grant.
     pub budget: u64,
+    /// How many of them on one day.
+    pub daily_budget: Option<u64>,
     /// How long the grant is valid, in seconds of state time.
     pub life: u64,
     /// File with the data that justifies the promotion.
@@ -111,6 +120,17 @@ pub struct Swap {
 }
 
 impl Change {
+    /// The feature of the admission level that the change needs.
+    pub(super) fn later_feature(&self) -> Option<&'static str> {
+        match self {
+            Change::RenewGrant(_) => Some("a renewal"),
+            Change::RestoreGrants(_) => Some("a restoration"),
+            Change::ScopeSubject(..) => Some("a change of scopes without a new key"),
+            Change::PromoteGrant(it) => it.daily_budget.map(|_| "a daily budget"),
+            _ => None,
+        }
+    }
+
     /// What the change asks for.
     pub fn content(&self) -> Content {
         let of = Content::of;
@@ -127,6 +147,11 @@ impl Change {
             Change::DemoteGrant(grant, tier) => of("propose grant demote")
                 .text("grant", grant)
                 .text("tier", tier),
+            Change::RenewGrant(it) => it.content(),
+            Change::RestoreGrants(it) => it.content(),
+            Change::ScopeSubject(subject, scopes) => of("propose subject scopes")
+                .text("subject", subject)
+                .texts("scopes", scopes),
             Change::RevokeGrant(grant) => of("propose grant revoke").text("grant", grant),
             Change::EnrolSubject(it) => it.content("propose subject enrol"),
             Change::RotateSubject(it) => it.content("propose subject rotate"),
@@ -171,6 +196,7 @@ impl Promotion {
             .texts("mode", self.mode)
             .unless("tier", self.tier, "A1")
             .unless("budget", self.budget, "100")
+            .texts("daily_budget", self.daily_budget)
             .unless("life", self.life, "2592000")
             .files("dataset", [&self.dataset])
             .files("rollback_plan", [&self.rollback_plan])

@@ -15,7 +15,7 @@ pub fn scope(text: &str) -> Result<ResourceScope, String> {
 }
 
 /// A scope as people write it.
-pub(super) fn written(scope: &ResourceScope) -> String {
+pub(crate) fn written(scope: &ResourceScope) -> String {
     format!("{}:{}", scope.repository, scope.ref_prefix)
 }
 

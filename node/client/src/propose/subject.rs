@@ -44,6 +44,7 @@ impl Subject {
             created_at: now,
             revoked_at_optional: None,
             person_optional: self.person.clone(),
+            admission_optional: None,
         };
         if let Some(current) = current {
             record.actor_kind = current.actor_kind;

@@ -47,6 +47,8 @@ pub(super) fn replaced(
         })?;
     seat.vote_key = replace.vote_key;
     seat.witness_key = replace.witness_key;
+    // The admission names the old keys.
+    seat.admission_optional = None;
     if let Some(name) = &replace.name {
         seat.verifier_id = name.clone();
     }
@@ -75,6 +77,7 @@ mod tests {
             witness_key: key(10 + n),
             builds_digest: Digest::ZERO,
             policy_digest: Digest::ZERO,
+            admission_optional: None,
         };
         (1..=4).map(verifier).collect()
     }

@@ -37,6 +37,9 @@ fn unknown_scope_note(scope: &RedScope) -> Option<String> {
             "No live intent names the mission {mission}. {WIDER}"
         )),
         RedScope::Subject(subject) => Some(format!("No subject {subject} is enrolled. {WIDER}")),
+        RedScope::Repository(name) => {
+            Some(format!("No subject acts on a repository {name}. {WIDER}"))
+        }
         RedScope::Intent(intent) => Some(format!(
             "The journal has no live intent {intent}. Such a RED stops everything: see redlatch red show."
         )),

@@ -179,6 +179,7 @@ mod tests {
             witness_key: PublicKey([2; 32]),
             builds_digest: Digest::ZERO,
             policy_digest: Digest::ZERO,
+            admission_optional: None,
         };
         let verifiers = [("v1", "a"), ("v2", "a"), ("v3", "b"), ("v4", "c")].map(verifier);
         let without = |name: &str| {

@@ -110,6 +110,7 @@ mod tests {
             created_at,
             revoked_at_optional: revoked,
             person_optional: None,
+            admission_optional: None,
         }
     }
 

@@ -173,6 +173,7 @@ impl People {
             mode: None,
             tier: grant.max_tier,
             budget: grant.budget,
+            daily_budget: None,
             life: YEAR_S,
             dataset: self.brief.clone(),
             rollback_plan: self.brief.clone(),

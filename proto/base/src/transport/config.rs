@@ -1,7 +1,7 @@
 //! Configuration of connections: the `[tls]` section, and the limits of a listener.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -23,8 +23,16 @@ pub struct Tls {
     pub key: PathBuf,
     /// PEM file with the organism's certificate authority. It has two certificates while the authority changes.
     pub authority: PathBuf,
+    /// File with the roster at the time of this party's admission. It has the first pins and addresses of parties that
+    /// joined after the founding.
+    #[serde(skip_serializing_if = "is_unset")]
+    pub roster: PathBuf,
     /// Pinned keys of fixed roles: `"node/n1" = ["<sha256 of the public key info, hex>"]`.
     pub pins: BTreeMap<String, Vec<String>>,
+}
+
+fn is_unset(path: &Path) -> bool {
+    path.as_os_str().is_empty()
 }
 
 /// The limits of a listener. They bound what a single peer can use up.

@@ -20,8 +20,8 @@ use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert, WebPkiC
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, RootCertStore, SignatureScheme};
 
-use super::{Tls, TransportError};
-use crate::certificate::{End, Leaf, NotAuthorised, Pins};
+use super::{Directory, Tls, TransportError};
+use crate::certificate::{End, Leaf, NotAuthorised, Pins, is_self_signed};
 use crate::exit;
 use crate::file;
 use crate::identity::{PeerIdentity, Role};
@@ -37,6 +37,7 @@ struct Shared {
     config: Tls,
     provider: Arc<CryptoProvider>,
     current: ArcSwap<Material>,
+    directory: Directory,
     /// Why the last reload was refused.
     refused_reload: ArcSwapOption<String>,
 }
@@ -73,6 +74,7 @@ impl Credentials {
             config: config.clone(),
             provider,
             current,
+            directory: Directory::load(config)?,
             refused_reload: ArcSwapOption::empty(),
         })))
     }
@@ -116,6 +118,11 @@ impl Credentials {
     /// The identity of this process.
     pub fn identity(&self) -> PeerIdentity {
         self.0.current.load().identity.clone()
+    }
+
+    /// The admissions that this process knows.
+    pub fn directory(&self) -> &Directory {
+        &self.0.directory
     }
 
     /// The organism this process belongs to.
@@ -346,7 +353,10 @@ fn check_chain(
         });
     };
     let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(world::now_unix_ms()));
-    let checked = if leaf.usable_by(End::Client) {
+    let checked = if is_self_signed(first) {
+        // Peers judge it by its admission.
+        check_dates(leaf, now)
+    } else if leaf.usable_by(End::Client) {
         clients.verify_client_cert(first, rest, now).map(drop)
     } else {
         let algorithms = provider.signature_verification_algorithms.all;
@@ -372,5 +382,17 @@ fn check_chain(
             })
         }
         Err(_) => Err(TransportError::WrongAuthority { path: path() }),
+    }
+}
+
+/// Checks that a certificate is valid now, as rustls does for a chain.
+pub(super) fn check_dates(leaf: &Leaf, now: UnixTime) -> Result<(), rustls::Error> {
+    let (validity, now_ms) = (leaf.validity(), now.as_secs().saturating_mul(1_000));
+    if now_ms < validity.starts_at_ms {
+        return Err(CertificateError::NotValidYet.into());
+    }
+    match now_ms < validity.expires_at_ms {
+        true => Ok(()),
+        false => Err(CertificateError::Expired.into()),
     }
 }

@@ -26,7 +26,7 @@ use tonic::{Request, Status};
 use super::config::{KEEPALIVE, KEEPALIVE_DEADLINE};
 use super::expiring::{self, Expiring};
 use super::last_message::LinkChannel;
-use super::{Credentials, TransportError, address, failure, verify};
+use super::{Credentials, Directory, TransportError, address, failure, verify};
 use crate::certificate::Leaf;
 use crate::identity::PeerIdentity;
 use crate::world;
@@ -48,6 +48,11 @@ impl Dialer {
     /// The credentials of this dialer.
     pub fn credentials(&self) -> &Credentials {
         &self.credentials
+    }
+
+    /// The admissions that this process knows.
+    pub fn directory(&self) -> &Directory {
+        self.credentials.directory()
     }
 
     /// The identity of this dialer.

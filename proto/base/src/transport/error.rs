@@ -54,6 +54,12 @@ pub enum TransportError {
         /// The file.
         path: PathBuf,
     },
+    /// The file of `tls.roster` is damaged.
+    #[error("roster: {} is not a roster; repeat redlatch install", path.display())]
+    NotARoster {
+        /// The file.
+        path: PathBuf,
+    },
     /// This process's own certificate gives it no valid identity.
     #[error("certificate {}: {source}", path.display())]
     OwnCertificate {
@@ -146,6 +152,7 @@ impl ProcessError for TransportError {
             | E::UnusableKey { .. }
             | E::NotLoopback { .. }
             | E::NoSystemRoots
+            | E::NotARoster { .. }
             | E::NotAnAddress(_) => ExitCode::Usage,
             E::OwnCertificate { .. }
             | E::WrongOrganism { .. }

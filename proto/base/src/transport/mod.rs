@@ -16,6 +16,7 @@
 
 mod address;
 mod config;
+mod directory;
 mod error;
 mod failure;
 
@@ -58,6 +59,7 @@ mod world {
 pub use address::not_bound;
 pub use address::{check_address, check_addresses, loopback_only};
 pub use config::{Limits, Tls};
+pub use directory::{Directory, Service};
 pub use error::TransportError;
 #[cfg(all(feature = "outside-http", not(madsim)))]
 pub use external::ExternalConnector;

@@ -28,7 +28,7 @@ use tonic::transport::{Channel, Endpoint, NamedService, Server};
 use tonic::{Request, Response, Status};
 
 use super::config::{KEEPALIVE, KEEPALIVE_DEADLINE};
-use super::{Limits, Tls, TransportError};
+use super::{Directory, Limits, Tls, TransportError};
 use crate::certificate::{Admission, Leaf};
 use crate::exit;
 use crate::file;
@@ -148,7 +148,7 @@ async fn lost_call<T>() -> Result<T, Status> {
 
 /// This process's identity.
 #[derive(Clone, Debug)]
-pub struct Credentials(Arc<PeerIdentity>);
+pub struct Credentials(Arc<PeerIdentity>, Arc<Directory>);
 
 impl Credentials {
     /// The identity that the configured certificate names.
@@ -167,12 +167,15 @@ impl Credentials {
             path: path.clone(),
             source,
         })?;
-        Ok(Credentials::simulated(leaf.identity))
+        Ok(Credentials(
+            Arc::new(leaf.identity),
+            Arc::new(Directory::load(config)?),
+        ))
     }
 
     /// An identity without a certificate.
     pub fn simulated(identity: PeerIdentity) -> Credentials {
-        Credentials(Arc::new(identity))
+        Credentials(Arc::new(identity), Arc::default())
     }
 
     /// Does nothing: there are no files to read again.
@@ -195,6 +198,11 @@ impl Credentials {
     /// The identity of this process.
     pub fn identity(&self) -> PeerIdentity {
         (*self.0).clone()
+    }
+
+    /// The admissions that this process knows.
+    pub fn directory(&self) -> &Directory {
+        &self.1
     }
 
     /// The organism this process belongs to.
@@ -410,6 +418,11 @@ impl Dialer {
     /// The credentials of this dialer.
     pub fn credentials(&self) -> &Credentials {
         &self.credentials
+    }
+
+    /// The admissions that this process knows.
+    pub fn directory(&self) -> &Directory {
+        self.credentials.directory()
     }
 
     /// The identity of this dialer.

@@ -2,7 +2,8 @@
 //!
 //! Both ends check the same. rustls checks the chain to the organism's authority, the validity and the signatures. Then
 //! [`crate::certificate`] checks identity, usage, admission and pin of the leaf. Host names have no effect. Each
-//! handshake uses the credentials that are in force at that moment.
+//! handshake uses the credentials that are in force at that moment. A key that the journal has admitted needs neither
+//! the authority nor a configured pin.
 //!
 //! On the RED line the pinned key suffices if the holder's certificate has expired, or is not valid yet by the clock
 //! here. So an expiry never delays a RED.
@@ -21,7 +22,7 @@ use rustls::{
 };
 
 use super::Credentials;
-use super::credentials::Material;
+use super::credentials::{Material, check_dates};
 use crate::certificate::{Admission, End, Leaf, NotAuthorised};
 use crate::identity::{PeerIdentity, Role};
 
@@ -82,14 +83,22 @@ struct Verifier {
 }
 
 impl Verifier {
-    /// Checks the leaf. `chain` is the result of rustls for its chain and validity.
+    /// Checks the leaf. `chain` lets rustls check its chain and validity. An admitted key needs no chain.
     fn authorise(
         &self,
         material: &Material,
         leaf: &CertificateDer<'_>,
         end: End,
-        chain: Result<(), Error>,
+        now: UnixTime,
+        chain: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
+        let (leaf, directory) = (Leaf::parse(leaf), self.credentials.directory());
+        let admitted = leaf.as_ref().ok().filter(|it| directory.admits(it));
+        let chain = admitted.map_or_else(chain, |it| check_dates(it, now));
+        let is_admitted = admitted.is_some();
+        if chain.is_err() && leaf.as_ref().is_ok_and(|it| it.identity.role == Role::Node) {
+            directory.note_unknown_node();
+        }
         let out_of_validity = match chain {
             Err(error) if self.pin_suffices.is_some() && is_out_of_validity(&error) => Some(error),
             chain => {
@@ -98,8 +107,13 @@ impl Verifier {
             }
         };
         // This rejects a holder of a fixed role whose key is not pinned.
-        let identity = Leaf::parse(leaf)
-            .and_then(|leaf| leaf.authorise(end, &self.admission, &material.pins))
+        let identity = leaf
+            .and_then(|leaf| match is_admitted {
+                true => leaf
+                    .check_caller(end, &self.admission)
+                    .map(|()| leaf.identity),
+                false => leaf.authorise(end, &self.admission, &material.pins),
+            })
             .map_err(refusal)?;
         match out_of_validity {
             Some(error)
@@ -214,11 +228,13 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let material = self.credentials.material();
-        let chain = material
-            .clients
-            .verify_client_cert(leaf, intermediates, now)
-            .map(drop);
-        self.authorise(&material, leaf, End::Client, chain)?;
+        let clients = &material.clients;
+        let chain = || {
+            clients
+                .verify_client_cert(leaf, intermediates, now)
+                .map(drop)
+        };
+        self.authorise(&material, leaf, End::Client, now, chain)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -258,14 +274,16 @@ impl ServerCertVerifier for Verifier {
         let provider = self.credentials.provider();
         let parsed = ParsedCertificate::try_from(leaf)?;
         let algorithms = provider.signature_verification_algorithms.all;
-        let chain = rustls::client::verify_server_cert_signed_by_trust_anchor(
-            &parsed,
-            &material.roots,
-            intermediates,
-            now,
-            algorithms,
-        );
-        self.authorise(&material, leaf, End::Server, chain)?;
+        let chain = || {
+            rustls::client::verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &material.roots,
+                intermediates,
+                now,
+                algorithms,
+            )
+        };
+        self.authorise(&material, leaf, End::Server, now, chain)?;
         Ok(ServerCertVerified::assertion())
     }
 

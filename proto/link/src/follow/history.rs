@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use redlatch_base::transport::{Dialer, TransportError};
+use redlatch_base::transport::{Dialer, Service, TransportError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::PublicKey;
@@ -61,6 +61,7 @@ impl HistorySearch {
             // The search asks for no status, so it needs no key.
             record_key: PublicKey([0; 32]),
         };
+        let addresses = dialer.directory().addresses(Service::Node, addresses);
         let members: Vec<Member> = addresses.iter().map(member).collect();
         Ok(HistorySearch {
             nodes: Nodes::new(dialer, &members)?,
@@ -68,6 +69,18 @@ impl HistorySearch {
             failures: 0,
             last_failed: None,
         })
+    }
+
+    /// Also asks the nodes that were admitted since.
+    pub(super) fn follow(&mut self, dialer: &Dialer, addresses: &BTreeMap<String, String>) {
+        if let Ok(search) = HistorySearch::new(dialer, addresses)
+            && dialer
+                .directory()
+                .roster()
+                .is_some_and(|it| it.has_admissions())
+        {
+            self.nodes = search.nodes;
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::identity::{PeerIdentity, Role};
-use redlatch_base::transport::{Dialer, TransportError};
+use redlatch_base::transport::{Dialer, Service, TransportError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::RosterEpoch;
@@ -114,8 +114,9 @@ pub async fn follow(
     deadline: Duration,
 ) -> Result<ChainSummary, RosterChainError> {
     let after = roster_chain.epoch();
+    let addresses = current_addresses(dialer, addresses, roster_chain);
     let mut requests = FuturesUnordered::new();
-    for (name, address) in addresses {
+    for (name, address) in &addresses {
         let refuse = |_| TransportError::NotAnAddress(name.clone());
         let organism = dialer.identity().organism;
         let identity = PeerIdentity::new(organism, Role::Node, name.as_str()).map_err(refuse)?;
@@ -139,10 +140,24 @@ pub async fn follow(
             Err(error) => failure = error,
         }
     }
+    dialer.directory().learn_roster(roster_chain.roster());
     if summary.answered == 0 {
         return Err(failure.into());
     }
     Ok(summary)
+}
+
+/// The configured and the admitted addresses, without those of removed nodes. Every call would wait for them.
+fn current_addresses(
+    dialer: &Dialer,
+    configured: &BTreeMap<String, String>,
+    roster_chain: &RosterChain,
+) -> BTreeMap<String, String> {
+    dialer.directory().learn_roster(roster_chain.roster());
+    let all = dialer.directory().addresses(Service::Node, configured);
+    let mut current = all.clone();
+    current.retain(|name, _| !roster_chain.has_removed(name));
+    if current.is_empty() { all } else { current }
 }
 
 /// Adds one node's links to the chain, up to the first invalid one.

@@ -13,6 +13,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::party_client::PartyClient;
 use redlatch_proto::v1::party_server::{Party, PartyServer};
 use redlatch_types::Digest;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::records::{OrganismKind, PinnedParty};
 use tokio::sync::watch;
@@ -101,6 +102,7 @@ impl Party for PartyService {
             own: Some(to_wire(&self.own)),
             objection,
             certificate: Some(self.credentials.validity().into()),
+            supported_level: LATEST_LEVEL,
         }))
     }
 }
@@ -114,6 +116,8 @@ pub struct PartyInfo {
     pub objection: String,
     /// Its certificate. Older builds do not send it.
     pub certificate: Option<Validity>,
+    /// The highest feature level of its build. 0 for builds below level 9.
+    pub supported_level: u64,
 }
 
 /// Exchanges build and policy with another party.
@@ -139,6 +143,7 @@ pub async fn meet(
         runs_as: theirs.ok_or("it does not say what it runs as")?,
         objection: answer.objection,
         certificate: answer.certificate.map(Validity::from),
+        supported_level: answer.supported_level,
     })
 }
 

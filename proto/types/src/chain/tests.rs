@@ -30,6 +30,8 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
         cosigner_key: organism.nodes[number - 1].public_key(),
         record_key: SigningKey::from_seed([90 + u8::try_from(*number).expect("small"); 32])
             .public_key(),
+        admission_optional: None,
+        joining_optional: None,
     };
     let verifier = |(index, key): (usize, &SigningKey)| RosterVerifier {
         verifier_id: VerifierId(name(&format!("verifier-{}", index + 1))),
@@ -39,6 +41,7 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
         witness_key: key.public_key(),
         builds_digest: Digest::ZERO,
         policy_digest: Digest::ZERO,
+        admission_optional: None,
     };
     let party = PinnedParty {
         name: name("party"),

@@ -18,7 +18,9 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
+use super::admission::AdmissionV1;
 use super::base::{ActionClass, Mode, Text, Tier};
+use super::bundled::{AdmitPayload, RenewalPayload, RepositoryPayload, RestorationPayload};
 use super::effect::OutcomeKind;
 use super::genesis::ClientIdentityV1;
 use super::governance::{AutonomyGrantV1, ConstitutionV1, ResourceScope};
@@ -141,10 +143,6 @@ pub struct ModePayload {
 }
 
 /// Payload of `grant_change`.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "every field of this type is boxed"
-)]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum GrantPayload {
     /// Give a grant, or raise one by one tier. Requires a dataset and a rollback (M1-I11).
@@ -156,6 +154,12 @@ pub enum GrantPayload {
     /// Revoke a grant.
     #[n(3)]
     Revoke(#[n(0)] GrantId),
+    /// Give a grant a new budget and a new end.
+    #[n(4)]
+    Renew(#[n(0)] RenewalPayload),
+    /// Raise grants again that a reset has lowered.
+    #[n(5)]
+    Restore(#[n(0)] RestorationPayload),
 }
 
 /// A promotion. It is for one subject, action, risk, resource and budget, and never applies in
@@ -191,6 +195,9 @@ pub enum RosterPayload {
     /// A node leaves.
     #[n(3)]
     Remove(#[n(0)] NodeId),
+    /// A node gets a new admission.
+    #[n(4)]
+    Readmit(#[n(0)] NodeId, #[n(1)] Box<AdmissionV1>),
 }
 
 /// Payload of `reset_frozen`.
@@ -232,6 +239,12 @@ pub enum SubjectPayload {
     /// Revoke a subject permanently.
     #[n(3)]
     Revoke(#[n(0)] SubjectId),
+    /// Enrol a subject together with its approval keys and its first grant.
+    #[n(4)]
+    Admit(#[n(0)] Box<AdmitPayload>),
+    /// Add a repository with its gate.
+    #[n(5)]
+    AddRepository(#[n(0)] Box<RepositoryPayload>),
 }
 
 /// Payload of `key_change`.

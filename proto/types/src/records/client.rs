@@ -162,6 +162,9 @@ pub struct ProposalV1 {
     /// How the request arrived.
     #[n(14)]
     pub ingress: Ingress,
+    /// `true` if persons are to decide a landing that no grant reaches.
+    #[n(15)]
+    pub asks_persons_optional: Option<bool>,
 }
 
 /// The proposer withdraws an intent or transaction that is not committed yet.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
+use super::admission::AdmissionV1;
 use super::base::{ActorKind, Text, words};
 use super::governance::{
     AutonomyActivationReceiptV1, AutonomyGrantV1, ConstitutionV1, SafetyKernelV1,
@@ -64,6 +65,9 @@ pub struct ClientIdentityV1 {
     /// proposed.
     #[n(9)]
     pub person_optional: Option<SubjectId>,
+    /// The TLS key with which it connects. `None` if it has a certificate of the authority.
+    #[n(10)]
+    pub admission_optional: Option<Box<AdmissionV1>>,
 }
 
 impl ClientIdentityV1 {

@@ -14,6 +14,7 @@ use crate::codec::Canonical;
 use crate::ids::{
     AutonomyEpoch, ConstitutionEpoch, FailureDomain, GrantId, KeyEpoch, Name, SubjectId, VerifierId,
 };
+use crate::limits::DAY_MS;
 
 /// The safety kernel: minimum requirements, and pinned keys and builds. Only the offline root key
 /// can change them.
@@ -356,12 +357,39 @@ pub struct AutonomyGrantV1 {
     /// Other subjects that may use the grant. Empty means none (M1-I8).
     #[n(13)]
     pub delegate_subject_ids: Vec<SubjectId>,
+    /// How many actions the grant may commit on one day (UTC). `None` means as many as `budget`.
+    #[n(14)]
+    pub daily_budget_optional: Option<u64>,
+    /// The tier from which a reset has lowered the grant. Persons can restore it up to this tier.
+    #[n(15)]
+    pub restorable_tier_optional: Option<Tier>,
 }
 
 impl AutonomyGrantV1 {
     /// The grant's id: the digest of the record.
     pub fn id(&self) -> GrantId {
         GrantId(Digest::of(&self.to_canonical()))
+    }
+
+    /// Whether it covers any resource of this repository.
+    pub fn reaches_into(&self, repository: &Name) -> bool {
+        let mut scopes = self.resource_environment_scope.iter();
+        scopes.any(|it| it.repository == *repository)
+    }
+
+    /// Whether it needs a renewal: at most a tenth of its budget is left and at most 100 actions, or at
+    /// most a quarter of its time and at most a week.
+    pub fn is_running_out(&self, committed: u64, now: u64) -> bool {
+        let life = self.expires_at.saturating_sub(self.issued_at);
+        self.budget.saturating_sub(committed) <= (self.budget / 10).min(100)
+            || self.expires_at.saturating_sub(now) <= (life / 4).min(7 * DAY_MS)
+    }
+
+    /// How many more actions it allows, after so many in all and so many today.
+    pub fn left(&self, committed: u64, committed_today: u64) -> u64 {
+        let daily = self.daily_budget_optional.unwrap_or(u64::MAX);
+        let left = self.budget.saturating_sub(committed);
+        left.min(daily.saturating_sub(committed_today))
     }
 }
 

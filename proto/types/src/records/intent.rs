@@ -183,6 +183,13 @@ impl SovereignActionIntentV1 {
         ]
         .into_iter()
         .flatten()
+        .chain(self.payload.beneficiaries())
         .any(|s| s == subject)
+    }
+
+    /// The class of the action, and those of its [parts](ActionPayload::parts).
+    pub fn classes(&self) -> impl Iterator<Item = ActionClass> + use<> {
+        let parts = self.payload.parts().into_iter();
+        std::iter::once(self.action).chain(parts.map(|it| it.class()))
     }
 }

@@ -14,11 +14,13 @@
 //!   its time is from the sender's own clock.
 
 mod action;
+mod admission;
 mod alarm;
 mod ballot;
 mod base;
 mod beat;
 mod binding;
+mod bundled;
 mod clause;
 mod client;
 mod decision;
@@ -45,11 +47,13 @@ mod transaction;
 mod verdict;
 
 pub use action::*;
+pub use admission::*;
 pub use alarm::*;
 pub use ballot::*;
 pub use base::*;
 pub use beat::*;
 pub use binding::*;
+pub use bundled::*;
 pub use clause::*;
 pub use client::*;
 pub use decision::*;

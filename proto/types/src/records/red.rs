@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use super::base::{ActionClass, Text};
 use crate::bytes::{Bytes, Digest, PublicKey};
 use crate::codec::Canonical;
-use crate::ids::{IntentDigest, LatchNumber, MissionId, OutboxEpoch, SubjectId};
+use crate::ids::{IntentDigest, LatchNumber, MissionId, Name, OutboxEpoch, SubjectId};
 use crate::mandate::NegativeVerb;
 
 /// One signed entry of the sentinel's outbox. Entries are numbered without gaps, and each contains
@@ -125,6 +125,10 @@ pub enum RedScope {
     /// Everything.
     #[n(5)]
     Everything,
+    /// All actions on one repository. Below [`crate::limits::ADMISSION_LEVEL`] the journal stops
+    /// everything instead.
+    #[n(6)]
+    Repository(#[n(0)] Name),
 }
 
 impl RedScope {
@@ -136,6 +140,7 @@ impl RedScope {
             RedScope::Subject(id) => (3, Bytes(id.to_canonical())),
             RedScope::ActionClass(class) => (4, Bytes(class.to_canonical())),
             RedScope::Everything => (5, Bytes::default()),
+            RedScope::Repository(name) => (6, Bytes(name.to_canonical())),
         }
     }
 
@@ -155,13 +160,16 @@ impl RedScope {
                 .ok()
                 .map(RedScope::ActionClass),
             5 if value.0.is_empty() => Some(RedScope::Everything),
+            6 => Name::from_canonical(&value.0)
+                .ok()
+                .map(RedScope::Repository),
             _ => None,
         }
     }
 }
 
-/// Writes the scope as `intent:DIGEST`, `mission:NAME`, `subject:NAME`, `action:CLASS` or
-/// `everything`.
+/// Writes the scope as `intent:DIGEST`, `mission:NAME`, `subject:NAME`, `action:CLASS`,
+/// `repository:NAME` or `everything`.
 impl fmt::Display for RedScope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -170,13 +178,16 @@ impl fmt::Display for RedScope {
             RedScope::Subject(id) => write!(f, "subject:{id}"),
             RedScope::ActionClass(class) => write!(f, "action:{class}"),
             RedScope::Everything => f.write_str("everything"),
+            RedScope::Repository(name) => write!(f, "repository:{name}"),
         }
     }
 }
 
 /// The text is not a scope.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not intent:DIGEST, mission:NAME, subject:NAME, action:CLASS or everything")]
+#[error(
+    "{0:?} is not intent:DIGEST, mission:NAME, subject:NAME, action:CLASS, repository:NAME or everything"
+)]
 pub struct NotAScope(String);
 
 impl FromStr for RedScope {
@@ -189,6 +200,7 @@ impl FromStr for RedScope {
             Some(("mission", id)) => id.parse().ok().map(RedScope::Mission),
             Some(("subject", id)) => id.parse().ok().map(RedScope::Subject),
             Some(("action", class)) => class.parse().ok().map(RedScope::ActionClass),
+            Some(("repository", name)) => name.parse().ok().map(RedScope::Repository),
             _ => None,
         };
         scope.ok_or_else(|| NotAScope(text.chars().take(80).collect()))

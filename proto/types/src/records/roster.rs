@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::admission::{AdmissionV1, JoiningV1};
 use super::base::words;
 use super::governance::VerifierSeat;
 use crate::bytes::{Digest, PublicKey};
@@ -40,6 +41,12 @@ pub struct RosterNode {
     /// Signs status, clock readings and the peer table.
     #[n(5)]
     pub record_key: PublicKey,
+    /// Its TLS key and addresses. `None` if only the configurations have them.
+    #[n(6)]
+    pub admission_optional: Option<Box<AdmissionV1>>,
+    /// The steps of its joining that are decided and not made yet.
+    #[n(7)]
+    pub joining_optional: Option<JoiningV1>,
 }
 
 /// A voting verifier.
@@ -67,6 +74,9 @@ pub struct RosterVerifier {
     /// Digest of the verifier's policy.
     #[n(6)]
     pub policy_digest: Digest,
+    /// Its TLS key and address. `None` if only the configurations have them.
+    #[n(7)]
+    pub admission_optional: Option<Box<AdmissionV1>>,
 }
 
 /// The sentinel or the actuator. The safety kernel pins the keys and builds of both.
@@ -170,6 +180,27 @@ impl RosterV1 {
         let mut seats: Vec<VerifierSeat> = self.verifiers.iter().map(seat).collect();
         seats.sort();
         seats
+    }
+
+    /// Whether a node or verifier has this name.
+    pub fn has_seat(&self, name: &str) -> bool {
+        self.nodes.iter().any(|it| it.name.as_str() == name)
+            || self
+                .verifiers
+                .iter()
+                .any(|it| it.verifier_id.as_str() == name)
+    }
+
+    /// Whether a node or verifier has a field that builds below [`crate::limits::ADMISSION_LEVEL`]
+    /// cannot read.
+    pub fn has_admissions(&self) -> bool {
+        let is_admitted =
+            |it: &RosterNode| it.admission_optional.is_some() || it.joining_optional.is_some();
+        self.nodes.iter().any(is_admitted)
+            || self
+                .verifiers
+                .iter()
+                .any(|it| it.admission_optional.is_some())
     }
 
     /// The node with this number.

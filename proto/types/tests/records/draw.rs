@@ -280,6 +280,17 @@ macro_rules! words {
 }
 
 structs! {
+    AdmissionV1 { tls_key, expires_at, enrolment, address, peer_address }
+    JoiningV1 { replaces_optional }
+    RepositoryV1 { name, url }
+    AdmitPayload { subject, human_keys, grant_optional }
+    RepositoryPayload { repository, gate, subjects }
+    RenewalPayload {
+        grant_id, subject_id, budget, daily_budget_optional, expires_at, dataset_digest,
+        rollback_digest
+    }
+    RestorationPayload { grants, dataset_digest, rollback_digest }
+    RestoredGrant { grant_id, subject_id, tier }
     LandPayload { resource, old, new }
     SwapPayload { resource, old, new }
     AmendPayload { constitution }
@@ -333,7 +344,8 @@ structs! {
         audience, payload, applicable_grant_id, executor_subject_id_optional,
         delegation_grant_digest_optional, promotion_target_subject_id_optional,
         expected_store_version, expected_boundary_version, expected_contract_version, evidence,
-        rollback, expires_at, effect_deadline_ms, mission_id_optional, ingress
+        rollback, expires_at, effect_deadline_ms, mission_id_optional, ingress,
+        asks_persons_optional
     }
     WithdrawalV1 { intent_digest, reason }
     AgentQuorumDecisionV1 {
@@ -371,7 +383,7 @@ structs! {
     CandidatePushV1 { repository, object }
     ClientIdentityV1 {
         subject_id, actor_kind, public_key, app_host_identity, enrollment_evidence, scopes,
-        issuer, created_at, revoked_at_optional, person_optional
+        issuer, created_at, revoked_at_optional, person_optional, admission_optional
     }
     GenesisV1 {
         organism_name, kind, created_at, nonce, kernel, constitution, roster, subjects, grants,
@@ -406,7 +418,8 @@ structs! {
     AutonomyGrantV1 {
         subject_id, role_id, mode, max_tier, action_classes, risk_domains,
         resource_environment_scope, budget, promotion_receipt_id, issued_at, expires_at,
-        constitution_epoch, autonomy_epoch, delegate_subject_ids
+        constitution_epoch, autonomy_epoch, delegate_subject_ids, daily_budget_optional,
+        restorable_tier_optional
     }
     ResourceScope { repository, ref_prefix }
     AutonomyActivationReceiptV1 {
@@ -475,10 +488,12 @@ structs! {
     PartyCertificate { party, certificate }
     FoundingWordV1 { bundle_digest, party, is_empty, signed_at }
     RejoinV1 { node_id, roster_epoch, incarnation, record_key }
-    RosterNode { node_id, name, seat, log_key, cosigner_key, record_key }
+    RosterNode {
+        node_id, name, seat, log_key, cosigner_key, record_key, admission_optional, joining_optional
+    }
     RosterVerifier {
         verifier_id, identifier, failure_domain, vote_key, witness_key, builds_digest,
-        policy_digest
+        policy_digest, admission_optional
     }
     PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies }
     RosterV1 { roster_epoch, nodes, verifiers, sentinel, actuator }
@@ -583,13 +598,13 @@ enums! {
         RosterChange(_), ResetFrozen(_), BlockRatify(_), BlockArchive(_), SubjectChange(_),
         KeyChange(_), VerifierSetChange(_), ExternalEffect(_), ResolveEffect(_),
     }
-    GrantPayload { Promote(_), Demote(_, _), Revoke(_), }
-    RosterPayload { Join(_), Promote(_), Remove(_), }
-    SubjectPayload { Enrol(_), Rotate(_), Revoke(_), }
+    GrantPayload { Promote(_), Demote(_, _), Revoke(_), Renew(_), Restore(_), }
+    RosterPayload { Join(_), Promote(_), Remove(_), Readmit(_, _), }
+    SubjectPayload { Enrol(_), Rotate(_), Revoke(_), Admit(_), AddRepository(_), }
     KeyPayload { Enrol(_), Rotate(_, _), Revoke(_), }
     ResourceRef { GitRef(_), External(_), Organism(_), }
     RollbackPlan { MoveRefBack, FreezeRef, }
-    RedScope { Intent(_), Mission(_), Subject(_), ActionClass(_), Everything, }
+    RedScope { Intent(_), Mission(_), Subject(_), ActionClass(_), Everything, Repository(_), }
     AbortReason { Withdrawn, Expired, RedLatched, Frozen, EpochFenced, StaleHead, GrantEnded, }
     NegativeVerb { Freeze, FenceEpoch, Revoke, AbortPrepare, Demote, Rollback, }
     GroundCause { Latch(_), ChainGap(_), ChainBreak(_), RootAct(_), }
@@ -608,6 +623,7 @@ enums! {
         EffectResolved(_, _, _), NodeRejoined(_, _), StopPathProven(_, _, _, _), RollbackOrdered(_),
         BootCounted(_, _), ApprovalRecorded(_, _, _),
         DeclineRecorded(_, _, _), Declined(_, _, _), Mission(_), MissionsRecorded(_, _),
+        Voided(_, _), RepositoryAdded(_),
     }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {
@@ -629,6 +645,7 @@ enums! {
         OutboxAcknowledged(_), Checkpointed, ChallengeIssued(_), Activated(_, _), RootActed(_),
         FeatureLevelRaised(_), Rejoined(_), StopPathProven(_), BootCounted(_),
         ApprovalRecorded(_), DeclineRecorded(_), Mission(_, _), MissionsRecorded(_),
+        RosterAdvanced(_),
     }
     Reply { Accepted(_), Refused(_), }
     RawCommand {
@@ -638,7 +655,7 @@ enums! {
         AcknowledgeOutbox(_), Checkpoint, OpenChallenge(_, _), AuthorizeHuman(_),
         AuthorizePolicy(_), Activate(_), RootAct(_), RaiseFeatureLevel(_), Rejoin(_),
         ProveStopPath(_, _), CountBoot(_), RecordApproval(_), RecordDecline(_),
-        Mission(_, _), VerifyMission(_), AnswerMission(_),
+        Mission(_, _), VerifyMission(_), AnswerMission(_), AdvanceRoster(_),
     }
 }
 

@@ -29,6 +29,7 @@ fn genesis() -> GenesisV1 {
         witness_key: key(n + 10),
         builds_digest: Digest::ZERO,
         policy_digest: Digest::ZERO,
+        admission_optional: None,
     };
     genesis(Parties {
         organism_name: "test".parse().expect("a name"),

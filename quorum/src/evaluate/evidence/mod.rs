@@ -62,6 +62,7 @@ impl EvidenceEvaluator {
             organism,
             receipts: Receipts {
                 runners,
+                admitted_runners: false,
                 min: receipts_min,
             },
             attestations,
@@ -101,8 +102,7 @@ impl EvidenceEvaluator {
             let found = if attestation::is_json(&bytes) {
                 attestations::classify(&self.attestations, &bytes, &id)
             } else {
-                let ended = &case.ended_keys;
-                self.receipts.classify(&bytes, scope, &candidate, ended)
+                self.receipts.classify(&bytes, scope, &candidate, case)
             };
             match found {
                 Ok(EvidenceKind::Receipt(sentence)) => {

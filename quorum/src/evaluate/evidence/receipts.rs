@@ -5,18 +5,20 @@ use std::collections::BTreeSet;
 use redlatch_types::records::GateReceiptV1;
 use redlatch_types::{Canonical, Digest, Envelope, PublicKey, Scope};
 
-use super::EvidenceKind;
+use super::{Case, EvidenceKind};
 
 /// The receipts that count.
 pub(super) struct Receipts {
     /// Keys of the configured runners.
     pub(super) runners: BTreeSet<PublicKey>,
+    /// Whether the runners that persons have admitted count too.
+    pub(super) admitted_runners: bool,
     /// Minimum number of passed receipts.
     pub(super) min: usize,
 }
 
 impl Receipts {
-    /// Checks what a file proves about a candidate. Receipts by `ended` keys are ignored.
+    /// Checks what a file proves about a candidate. Receipts by ended keys are ignored.
     ///
     /// # Errors
     /// A reason to reject: the file is no receipt. Or a configured runner has signed it, and it is about another
@@ -26,7 +28,7 @@ impl Receipts {
         bytes: &[u8],
         scope: Scope,
         candidate: &Digest,
-        ended: &BTreeSet<PublicKey>,
+        case: &Case,
     ) -> Result<EvidenceKind<'static>, String> {
         let envelope = Envelope::from_canonical(bytes).map_err(|_| "it is not a signed record")?;
         let signed = envelope
@@ -36,12 +38,13 @@ impl Receipts {
             return Err("it was signed for another organism or epoch".to_owned());
         }
         let (receipt, key) = (signed.record(), signed.key());
-        if !self.runners.contains(key) {
+        let is_admitted = self.admitted_runners && case.admitted_runners.contains(key);
+        if !self.runners.contains(key) && !is_admitted {
             return Ok(EvidenceKind::NotCounted(format!(
                 "ignored a receipt: {key} is not a configured runner"
             )));
         }
-        if ended.contains(key) {
+        if case.ended_keys.contains(key) {
             return Ok(EvidenceKind::NotCounted(format!(
                 "ignored a receipt by {key}: its runner is revoked or has another key"
             )));
@@ -69,7 +72,7 @@ mod tests {
     use redlatch_types::records::{GateFindingsV1, GateVerdict, Text};
 
     use super::*;
-    use crate::evaluate::testing::{candidate, key, scope};
+    use crate::evaluate::testing::{candidate, key, land_case, scope};
 
     fn receipt(candidate: Digest) -> GateReceiptV1 {
         GateReceiptV1 {
@@ -103,14 +106,42 @@ mod tests {
         let receipts = Receipts {
             runners: BTreeSet::from([runner.public_key()]),
             min: 1,
+            admitted_runners: false,
         };
-        let classify =
-            |ended: &BTreeSet<PublicKey>| receipts.classify(&bytes, scope(), &candidate, ended);
+        let classify = |ended: &BTreeSet<PublicKey>| {
+            let case = Case {
+                ended_keys: ended.clone(),
+                ..land_case(&[], &[1; 20], Vec::new())
+            };
+            receipts.classify(&bytes, scope(), &candidate, &case)
+        };
         let other = BTreeSet::from([key(8).public_key()]);
         assert!(matches!(classify(&other), Ok(EvidenceKind::Receipt(_))));
         let Ok(EvidenceKind::NotCounted(sentence)) = classify(&receipts.runners) else {
             panic!("a receipt of a revoked runner must not count");
         };
         assert!(sentence.contains("its runner is revoked"), "{sentence}");
+    }
+
+    #[test]
+    fn an_admitted_runner_counts_only_if_the_operator_allows_it() {
+        let (runner, candidate) = (key(7), candidate(&[1; 20]));
+        let bytes = Envelope::seal(scope(), &runner, &receipt(candidate)).to_canonical();
+        let case = Case {
+            admitted_runners: BTreeSet::from([runner.public_key()]),
+            ..land_case(&[], &[1; 20], Vec::new())
+        };
+        for admitted_runners in [true, false] {
+            let receipts = Receipts {
+                runners: BTreeSet::new(),
+                min: 1,
+                admitted_runners,
+            };
+            let kind = receipts.classify(&bytes, scope(), &candidate, &case);
+            assert_eq!(
+                matches!(kind, Ok(EvidenceKind::Receipt(_))),
+                admitted_runners
+            );
+        }
     }
 }

@@ -17,6 +17,8 @@ use crate::evaluate::keys;
 pub struct EvidenceConfig {
     /// Public keys of the runners whose gate receipts count, in hex.
     pub runner_keys: Vec<String>,
+    /// Whether receipts also count from the runners that persons have admitted for the repository.
+    pub admitted_runners: bool,
     /// Minimum number of passed receipts. May be 0 only if attestations are required.
     pub receipts_min: usize,
     /// Required in-toto attestations, one of each.
@@ -27,6 +29,7 @@ impl Default for EvidenceConfig {
     fn default() -> EvidenceConfig {
         EvidenceConfig {
             runner_keys: Vec::new(),
+            admitted_runners: false,
             receipts_min: 1,
             attestations: Vec::new(),
         }
@@ -70,7 +73,7 @@ impl EvidenceConfig {
     ) -> Result<EvidenceEvaluator, SetupFailure> {
         let key = "evaluate.evidence.runner_keys";
         let runners = keys::parse(key, &self.runner_keys)?;
-        if runners.is_empty() && self.receipts_min > 0 {
+        if runners.is_empty() && !self.admitted_runners && self.receipts_min > 0 {
             let what = "not set: list the runners whose receipts count";
             return Err(SetupFailure::setting(key, what));
         }
@@ -81,13 +84,15 @@ impl EvidenceConfig {
                 what,
             ));
         }
-        Ok(EvidenceEvaluator::new(
+        let mut evaluator = EvidenceEvaluator::new(
             Arc::clone(quarantine),
             organism,
             runners,
             self.receipts_min,
             requirements(&self.attestations)?,
-        ))
+        );
+        evaluator.receipts.admitted_runners = self.admitted_runners;
+        Ok(evaluator)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Git sees neither this process's environment nor the system's configuration. If the caller drops the future, git and
 //! its helper processes are killed.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
@@ -65,7 +65,7 @@ pub(super) enum GitFault {
 }
 
 /// Settings for running git.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Git {
     /// The bare repository.
     pub(super) folder: PathBuf,
@@ -77,6 +77,8 @@ pub(super) struct Git {
     pub(super) protocols: String,
     /// Address space of git, and of each of its helpers.
     pub(super) memory_bytes_max: u64,
+    /// More variables for git.
+    pub(super) variables: Vec<(&'static str, OsString)>,
 }
 
 /// A shell sets the memory limit and then becomes git. So the limit applies from the start, and to all helpers.
@@ -100,6 +102,7 @@ impl Git {
             .env("GIT_NO_LAZY_FETCH", "1")
             .env("GIT_TERMINAL_PROMPT", "0")
             .env("GIT_ALLOW_PROTOCOL", &self.protocols)
+            .envs(self.variables.iter().cloned())
             .current_dir(folder)
             .args(arguments)
             .stdin(Stdio::null())
@@ -175,6 +178,7 @@ mod tests {
             search_path: "/usr/local/bin:/usr/bin:/bin".to_owned(),
             protocols: String::new(),
             memory_bytes_max: 300 << 20,
+            variables: Vec::new(),
         }
     }
 

@@ -10,6 +10,7 @@
 //! evaluators judge the content.
 
 mod command;
+mod hosts;
 mod names;
 mod objects;
 mod pattern;
@@ -28,6 +29,7 @@ use redlatch_types::Name;
 use redlatch_types::records::ActionClass;
 
 use super::{Case, Evaluator, Report};
+pub use hosts::HostConfig;
 pub use objects::{ObjectFormat, ObjectId};
 pub use pattern::BadPattern;
 pub(super) use quarantine::LandingRefs;

@@ -14,6 +14,7 @@ use redlatch_link::file::{self, Access};
 use redlatch_types::Digest;
 use tokio::sync::Mutex;
 
+use super::HostConfig;
 use super::command::{Git, GitFault};
 use super::objects::{FolderId, ObjectFormat, ObjectId, Objects};
 
@@ -74,6 +75,8 @@ fn evidence_ref(digest: &Digest) -> String {
 /// The clones, one for each object format.
 pub struct Quarantine {
     config: QuarantineConfig,
+    /// How to log in at the source.
+    host: HostConfig,
     /// Held while git changes a clone.
     fetching: Mutex<()>,
     /// Running processes that no evaluation uses.
@@ -85,9 +88,15 @@ impl Quarantine {
     pub fn new(config: QuarantineConfig) -> Quarantine {
         Quarantine {
             config,
+            host: HostConfig::default(),
             fetching: Mutex::new(()),
             idle: std::sync::Mutex::default(),
         }
+    }
+
+    /// Logs in at the source as this host says.
+    pub(super) fn with_host(self, host: HostConfig) -> Quarantine {
+        Quarantine { host, ..self }
     }
 
     /// Fetches a candidate and opens its objects. Give them back with [`Quarantine::keep`].
@@ -203,6 +212,10 @@ impl Quarantine {
         let refspecs = references.iter().map(|it| format!("+{it}:{it}"));
         let arguments = options.map(str::to_owned).into_iter().chain(refspecs);
         let arguments: Vec<String> = arguments.collect();
+        let git = Git {
+            variables: self.host.variables()?,
+            ..git.clone()
+        };
         git.run("fetch", &arguments).await.map(drop)
     }
 
@@ -244,6 +257,7 @@ impl Quarantine {
             search_path: self.config.search_path.clone(),
             protocols: self.config.protocols.clone(),
             memory_bytes_max: self.config.memory_bytes_max,
+            variables: Vec::new(),
         };
         if git.folder.join("HEAD").is_file() {
             return Ok(git);

@@ -7,7 +7,7 @@ use redlatch_link::setup::SetupFailure;
 use redlatch_types::Name;
 use serde::{Deserialize, Serialize};
 
-use super::{GitEvaluator, Limits, Quarantine, QuarantineConfig, Rules, Symlinks};
+use super::{GitEvaluator, HostConfig, Limits, Quarantine, QuarantineConfig, Rules, Symlinks};
 
 /// The section `[evaluate.git]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -39,6 +39,8 @@ pub struct GitConfig {
     pub changed_files_max: u64,
     /// Most commits between the old and the new head.
     pub commits_max: u64,
+    /// Hosts from which added repositories are fetched.
+    pub hosts: Vec<HostConfig>,
 }
 
 impl Default for GitConfig {
@@ -56,6 +58,7 @@ impl Default for GitConfig {
             changed_bytes_max: 8 << 20,
             changed_files_max: 500,
             commits_max: 1_000,
+            hosts: Vec::new(),
         }
     }
 }
@@ -63,13 +66,15 @@ impl Default for GitConfig {
 impl GitConfig {
     /// The clones below the verifier's data folder. They are created when needed.
     pub(in crate::evaluate) fn quarantine(&self, data: &Path) -> Arc<Quarantine> {
-        Arc::new(Quarantine::new(QuarantineConfig {
+        let host = self.hosts.iter().find(|it| it.allows(&self.source));
+        let quarantine = Quarantine::new(QuarantineConfig {
             folder: data.join("quarantine"),
             source: self.source.clone(),
             search_path: self.search_path.clone(),
             protocols: self.protocols.clone(),
             memory_bytes_max: self.memory_bytes_max,
-        }))
+        });
+        Arc::new(quarantine.with_host(host.cloned().unwrap_or_default()))
     }
 
     /// Creates the evaluator.
@@ -107,6 +112,6 @@ impl GitConfig {
         if self.source.starts_with('-') || self.source.contains("::") {
             return Err(SetupFailure::setting(key, "not a path or URL"));
         }
-        Ok(())
+        self.hosts.iter().try_for_each(HostConfig::check)
     }
 }

@@ -10,17 +10,17 @@
 //! activation raises the autonomy epoch, so everything issued earlier is void (M1-I14, M1-L12).
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::KEY_ROTATION_WAIT_MS;
+use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, AutonomyActivationReceiptV1, AutonomyEpochV1, AutonomyGrantV1,
     ClientIdentityV1, CommitMarkerV1, GrantPayload, HumanKeyV1, KeyPayload, RedScope, ResetPayload,
-    SafetyState, SovereignActionIntentV1, SubjectPayload, Tier, grants_digest,
+    RestoredGrant, SafetyState, SovereignActionIntentV1, SubjectPayload, Tier, grants_digest,
 };
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Refusal, TransactionId};
 
 use super::fence::{Target, check_still_authorised, fence, one_step_per_entry};
 use super::payload::check_payload;
-use super::{Decision, effects, governance, require, roster};
+use super::{Decision, bundled, effects, governance, require, roster};
 use crate::authority::{
     Authority, EffectStage, Governance, Intent, IntentStage, Transaction, TransactionStage,
 };
@@ -139,7 +139,23 @@ fn activation_events(
     let mut events = vec![activated];
     events.extend(changes);
     events.push(Event::EpochPublished(Box::new(epoch)));
+    events.extend(voided(state, governance, marker));
     Ok(events)
+}
+
+/// Ends the intents that wait for a decision or for PREPARE, because their epoch is over. A stop
+/// has voided those of earlier epochs.
+fn voided(state: &Authority, governance: &Governance, marker: &CommitMarkerV1) -> Vec<Event> {
+    if governance.feature_level < ADMISSION_LEVEL {
+        return Vec::new();
+    }
+    let waiting = state.unfinished_intents().filter(|(_, it)| {
+        !matches!(it.stage, IntentStage::InTransaction(_))
+            && it.intent.autonomy_epoch == governance.epoch.autonomy_epoch
+    });
+    waiting
+        .map(|(digest, _)| Event::Voided(*digest, marker.transaction_id))
+        .collect()
 }
 
 fn receipt(
@@ -198,7 +214,20 @@ fn changes(
         }
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),
-        ActionPayload::SubjectChange(change) => subject_changes(governance, change, now),
+        ActionPayload::SubjectChange(change) => {
+            let mut events = subject_changes(governance, change, now);
+            if let SubjectPayload::Admit(admit) = &**change {
+                let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
+                events.extend(keys.flat_map(|it| key_changes(governance, &it, now)));
+                let grant = admit
+                    .grant_optional
+                    .iter()
+                    .cloned()
+                    .map(GrantPayload::Promote);
+                events.extend(grant.flat_map(|it| grant_changes(governance, &it, marker, now)));
+            }
+            events
+        }
         ActionPayload::KeyChange(change) => key_changes(governance, change, now),
         ActionPayload::RosterChange(change) => {
             let next = roster::after(governance, change).ok_or(Refusal::KernelFloor)?;
@@ -235,36 +264,68 @@ fn grant_changes(
     marker: &CommitMarkerV1,
     now: u64,
 ) -> Vec<Event> {
+    let given = |replaced: Option<GrantId>, terms: AutonomyGrantV1| {
+        let grant = AutonomyGrantV1 {
+            promotion_receipt_id: Digest::of(&marker.to_canonical()),
+            issued_at: now,
+            constitution_epoch: governance.constitution.constitution_epoch,
+            autonomy_epoch: governance.epoch.autonomy_epoch.next(),
+            ..terms
+        };
+        Event::GrantGiven(replaced, Box::new(grant))
+    };
     match change {
-        GrantPayload::Promote(promotion) => {
-            let grant = AutonomyGrantV1 {
-                promotion_receipt_id: Digest::of(&marker.to_canonical()),
-                issued_at: now,
-                constitution_epoch: governance.constitution.constitution_epoch,
-                autonomy_epoch: governance.epoch.autonomy_epoch.next(),
-                ..promotion.grant.clone()
-            };
-            vec![Event::GrantGiven(
-                promotion.replaces_optional,
-                Box::new(grant),
-            )]
+        GrantPayload::Promote(it) => vec![given(it.replaces_optional, it.grant.clone())],
+        GrantPayload::Demote(id, tier) => {
+            let stored = governance.grants.get(id).into_iter();
+            let demoted = stored.map(|it| lowered(governance, &it.grant, *tier, now));
+            demoted
+                .map(|it| Event::GrantDemoted(*id, Box::new(it)))
+                .collect()
         }
-        GrantPayload::Demote(id, tier) => demotion_events(governance, id, *tier, now),
         GrantPayload::Revoke(id) => vec![Event::GrantRevoked(*id)],
+        GrantPayload::Renew(renewal) => {
+            let stored = governance.grants.get(&renewal.grant_id).into_iter();
+            // The new grant takes over the count of the old one.
+            let renewed = stored.map(|it| AutonomyGrantV1 {
+                budget: it.committed.saturating_add(renewal.budget),
+                daily_budget_optional: renewal.daily_budget_optional,
+                expires_at: renewal.expires_at,
+                ..it.grant.clone()
+            });
+            renewed
+                .map(|it| given(Some(renewal.grant_id), it))
+                .collect()
+        }
+        GrantPayload::Restore(restoration) => {
+            let restored = |it: &RestoredGrant| {
+                let terms = AutonomyGrantV1 {
+                    max_tier: it.tier,
+                    restorable_tier_optional: None,
+                    ..governance.grants.get(&it.grant_id)?.grant.clone()
+                };
+                Some(given(Some(it.grant_id), terms))
+            };
+            restoration.grants.iter().filter_map(restored).collect()
+        }
     }
 }
 
-fn demotion_events(governance: &Governance, id: &GrantId, tier: Tier, now: u64) -> Vec<Event> {
-    let lowered = governance.grants.get(id).map(|stored| AutonomyGrantV1 {
-        max_tier: tier,
+/// The grant after a demotion to `tier`. No restoration leads above this tier.
+pub(super) fn lowered(
+    governance: &Governance,
+    grant: &AutonomyGrantV1,
+    tier: Tier,
+    now: u64,
+) -> AutonomyGrantV1 {
+    let restorable = grant.restorable_tier_optional.map(|it| it.min(tier));
+    AutonomyGrantV1 {
+        max_tier: tier.min(grant.max_tier),
+        restorable_tier_optional: restorable.filter(|it| *it > grant.max_tier),
         issued_at: now,
         autonomy_epoch: governance.epoch.autonomy_epoch.next(),
-        ..stored.grant.clone()
-    });
-    lowered
-        .map(|grant| Event::GrantDemoted(*id, Box::new(grant)))
-        .into_iter()
-        .collect()
+        ..grant.clone()
+    }
 }
 
 /// The events that change a subject.
@@ -273,13 +334,25 @@ pub(super) fn subject_changes(
     change: &SubjectPayload,
     now: u64,
 ) -> Vec<Event> {
+    let enrolled = |subject: &ClientIdentityV1| {
+        // Readers learn of a revocation only if the record still has its admission.
+        let known = governance.subjects.get(&subject.subject_id);
+        let admission = subject.admission_optional.as_ref();
+        let admission = admission.or_else(|| known?.admission_optional.as_ref());
+        Event::SubjectChanged(Box::new(ClientIdentityV1 {
+            created_at: now,
+            admission_optional: admission.cloned(),
+            ..subject.clone()
+        }))
+    };
     match change {
-        SubjectPayload::Enrol(subject) | SubjectPayload::Rotate(subject) => {
-            let enrolled = ClientIdentityV1 {
-                created_at: now,
-                ..subject.clone()
-            };
-            vec![Event::SubjectChanged(Box::new(enrolled))]
+        SubjectPayload::Enrol(subject) | SubjectPayload::Rotate(subject) => vec![enrolled(subject)],
+        SubjectPayload::Admit(admit) => vec![enrolled(&admit.subject)],
+        SubjectPayload::AddRepository(added) => {
+            let repository = Event::RepositoryAdded(Box::new(added.repository.clone()));
+            let mut events = vec![repository, enrolled(&added.gate)];
+            events.extend(bundled::scope_events(governance, added, now));
+            events
         }
         SubjectPayload::Revoke(subject) => {
             let grants = governance.grants.iter();
@@ -340,6 +413,7 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
             RedScope::Everything => true,
             RedScope::Subject(subject) => grant.subject_id == *subject,
             RedScope::ActionClass(class) => grant.action_classes.contains(class),
+            RedScope::Repository(name) => grant.reaches_into(name),
             // The mandate for an intent also names its proposer as a scope. Missions have no
             // grants.
             RedScope::Intent(_) | RedScope::Mission(_) => false,
@@ -351,12 +425,12 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
             && stored.grant.max_tier > Tier::A0
             && !Bug::ResetKeepsTiers.planted()
         {
-            events.extend(demotion_events(
-                governance,
-                id,
-                Tier::A0,
-                state.clock.state_time,
-            ));
+            let can_restore = governance.feature_level >= ADMISSION_LEVEL;
+            let grant = AutonomyGrantV1 {
+                restorable_tier_optional: can_restore.then_some(stored.grant.max_tier),
+                ..lowered(governance, &stored.grant, Tier::A0, state.clock.state_time)
+            };
+            events.push(Event::GrantDemoted(*id, Box::new(grant)));
         }
     }
     events

@@ -2,7 +2,7 @@
 //! outcome afterwards.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{EffectClaimV1, EffectOutcomeV1, OutcomeKind};
+use redlatch_types::records::{ClientIdentityV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind};
 use redlatch_types::{MarkerNumber, Refusal, Signed, TransactionId};
 
 use super::fence::{Target, fence, one_step_per_entry};
@@ -104,7 +104,7 @@ fn transaction_of_claim<'a>(
     transaction_of_executor(
         state,
         claim.scope(),
-        claim.key(),
+        governance(state)?.subject_by_key(claim.key()),
         &claim.record().transaction_id,
     )
 }
@@ -112,14 +112,12 @@ fn transaction_of_claim<'a>(
 fn transaction_of_executor<'a>(
     state: &'a Authority,
     scope: &redlatch_types::Scope,
-    key: &redlatch_types::PublicKey,
+    signer: Option<&ClientIdentityV1>,
     id: &TransactionId,
 ) -> Result<(&'a Intent, &'a Transaction), Refusal> {
     let governance = governance(state)?;
     check_scope(governance, scope)?;
-    let subject = governance
-        .subject_by_key(key)
-        .ok_or(Refusal::Unauthorized)?;
+    let subject = signer.ok_or(Refusal::Unauthorized)?;
     let transaction = state
         .transactions
         .get(id)
@@ -145,7 +143,7 @@ pub(super) fn report(state: &Authority, outcome: &Signed<EffectOutcomeV1>) -> De
     let (_, transaction) = transaction_of_executor(
         state,
         outcome.scope(),
-        outcome.key(),
+        governance(state)?.reporter_by_key(outcome.key()),
         &record.transaction_id,
     )?;
     let TransactionStage::Committed(marker, effect) = &transaction.stage else {

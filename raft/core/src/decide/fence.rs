@@ -78,7 +78,7 @@ impl<'a> Target<'a> {
                 RedScope::Everything => true,
                 RedScope::Mission(stopped) => stopped == *mission,
                 RedScope::Subject(stopped) => stopped == *agent,
-                RedScope::Intent(_) | RedScope::ActionClass(_) => false,
+                RedScope::Intent(_) | RedScope::ActionClass(_) | RedScope::Repository(_) => false,
             }),
             Target::Governance(_) | Target::Organism | Target::Reset(..) => true,
         }
@@ -205,7 +205,7 @@ fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<()
     if state.clock.state_time >= grant.grant.expires_at {
         return Err(Refusal::Expired);
     }
-    if grant.committed >= grant.grant.budget {
+    if grant.left(state.clock.state_time) == 0 {
         return Err(Refusal::BudgetExceeded);
     }
     Ok(())

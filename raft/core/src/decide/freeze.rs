@@ -11,7 +11,7 @@ use redlatch_types::{Canonical, Digest, EventId, Name, Refusal, SubjectId};
 
 use super::client::{ClientCheck, check_client, check_quota, origination};
 use super::payload::check_payload;
-use super::{Decision, effects, governance, terms};
+use super::{Decision, effects, governance, require, terms};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::mission::{check_money, check_proposal};
@@ -41,10 +41,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
         &governance.constitution.policy_clauses,
     )?;
     check_money(governance, &proposal.payload)?;
-    let classified = match proposal.applicable_grant_id {
-        Some(_) => classified,
-        None => classified.without_grant(proposal.payload.class()),
-    };
+    let classified = with_authority(state, governance, subject, proposal, classified)?;
     let grant = applicable_grant(governance, subject, proposal, &classified)?;
     check_roles(governance, subject, proposal)?;
     check_times(state, proposal)?;
@@ -67,6 +64,59 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     Ok((vec![event], Accepted::Frozen(digest)))
 }
 
+/// Says who decides. A proposer can ask for persons only where no grant reaches the landing, so no
+/// proposer picks its judge.
+fn with_authority(
+    state: &Authority,
+    governance: &Governance,
+    caller: &ClientIdentityV1,
+    proposal: &ProposalV1,
+    classified: Classification,
+) -> Result<Classification, Refusal> {
+    let (payload, now) = (&proposal.payload, state.clock.state_time);
+    match (proposal.asks_persons_optional, proposal.applicable_grant_id) {
+        (None, None) => Ok(classified.without_grant(payload.class())),
+        (None, Some(_)) if !payload.needs_persons() => Ok(classified),
+        (Some(true), None) if payload.land().is_some() => {
+            let is_reached = governance.grants.values().any(|stored| {
+                let grant = &stored.grant;
+                let mut users = grant.delegate_subject_ids.iter().chain([&grant.subject_id]);
+                users.any(|it| *it == caller.subject_id)
+                    && covers(governance, grant, payload, &classified)
+                    && now < grant.expires_at
+                    && stored.left(now) > 0
+            });
+            require(!is_reached, Refusal::WrongVariant, Bug::AgentPicksItsJudge)?;
+            Ok(Classification {
+                variant: AuthorityVariant::Human,
+                ..classified
+            })
+        }
+        _ => Err(Refusal::WrongVariant),
+    }
+}
+
+/// Whether a grant covers the mode, and the tier, class, risk and resource of an action.
+fn covers(
+    governance: &Governance,
+    grant: &AutonomyGrantV1,
+    payload: &ActionPayload,
+    classified: &Classification,
+) -> bool {
+    let resource = payload.resource();
+    grant.mode == governance.epoch.active_mode
+        && grant.constitution_epoch <= governance.constitution.constitution_epoch
+        && grant.autonomy_epoch <= governance.epoch.autonomy_epoch
+        && grant.max_tier >= classified.tier
+        && (grant.action_classes.contains(&payload.class())
+            || grant.action_classes.is_empty() && Bug::EmptyListAllows.planted())
+        && grant.risk_domains.contains(&classified.risk)
+        && grant
+            .resource_environment_scope
+            .iter()
+            .any(|scope| resource.covered_by(scope))
+}
+
 /// The grant that covers the proposal. Persons can decide without a grant. A grant that the
 /// proposal names is always checked.
 fn applicable_grant<'a>(
@@ -85,25 +135,13 @@ fn applicable_grant<'a>(
         .get(id)
         .ok_or(Refusal::Unauthorized)?
         .grant;
-    let resource = proposal.payload.resource();
-    let covers = grant.mode == governance.epoch.active_mode
-        && grant.constitution_epoch <= governance.constitution.constitution_epoch
-        && grant.autonomy_epoch <= governance.epoch.autonomy_epoch
-        && grant.max_tier >= classified.tier
-        && (grant.action_classes.contains(&proposal.payload.class())
-            || grant.action_classes.is_empty() && Bug::EmptyListAllows.planted())
-        && grant.risk_domains.contains(&classified.risk)
-        && grant
-            .resource_environment_scope
-            .iter()
-            .any(|scope| resource.covered_by(scope));
     // M1-I26: a subject that uses another subject's grant must be named in the grant, and the
     // proposal must name the grant.
     let may_use_grant = match &proposal.delegation_grant_digest_optional {
         None => grant.subject_id == caller.subject_id,
         Some(digest) => *digest == id.0 && grant.delegate_subject_ids.contains(&caller.subject_id),
     };
-    (covers && may_use_grant)
+    (may_use_grant && covers(governance, grant, &proposal.payload, classified))
         .then_some(Some(grant))
         .ok_or(Refusal::Unauthorized)
 }

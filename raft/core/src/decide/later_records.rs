@@ -6,12 +6,13 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::records::{
-    ActionPayload, ConstitutionV1, GenesisV1, HumanKeyV1, KeyPayload, RosterV1,
+    ActionPayload, AutonomyGrantV1, ConstitutionV1, GenesisV1, GrantPayload, HumanKeyV1,
+    KeyPayload, ProposalV1, RootActV1, RosterV1,
 };
 
 use crate::admit::Command;
 use crate::authority::Authority;
-use crate::registry::{APPROVAL_LEVEL, MISSION_LEVEL};
+use crate::registry::{ADMISSION_LEVEL, APPROVAL_LEVEL, MISSION_LEVEL};
 use crate::webauthn::{CredentialKey, check_ignored_parts};
 
 /// Refuses a command if the organism's feature level is below that of a field in it.
@@ -35,6 +36,11 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => {
             Some(MISSION_LEVEL)
         }
+        Command::AdvanceRoster(_) => Some(ADMISSION_LEVEL),
+        Command::FreezeIntent(freeze) if is_of_admission_level(&freeze.payload) => {
+            Some(ADMISSION_LEVEL)
+        }
+        Command::RootAct(act) if has_admissions(act.record()) => Some(ADMISSION_LEVEL),
         Command::FreezeIntent(freeze) => first_level_of_payload(&freeze.payload.payload),
         Command::RootAct(act) => {
             let act = act.record();
@@ -71,6 +77,25 @@ fn first_level(command: &Command) -> Option<u64> {
         | Command::RecordApproval(..)
         | Command::RecordDecline(..) => None,
     }
+}
+
+fn is_of_admission_level(proposal: &ProposalV1) -> bool {
+    let has_later_grant = matches!(&proposal.payload, ActionPayload::GrantChange(change)
+if matches!(&**change, GrantPayload::Promote(it) if is_later_grant(&it.grant)));
+    proposal.asks_persons_optional.is_some() || proposal.payload.needs_persons() || has_later_grant
+}
+
+fn is_later_grant(grant: &AutonomyGrantV1) -> bool {
+    grant.daily_budget_optional.is_some() || grant.restorable_tier_optional.is_some()
+}
+
+fn has_admissions(act: &RootActV1) -> bool {
+    let persons = act.persons_optional.iter().flat_map(|it| &it.subjects);
+    let recovered = act.recovery_optional.iter().flat_map(|it| &it.subjects);
+    act.roster.has_admissions()
+        || persons
+            .chain(recovered)
+            .any(|it| it.admission_optional.is_some())
 }
 
 fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
@@ -113,8 +138,17 @@ fn has_later_approval(command: &Command) -> bool {
     })
 }
 
-/// Whether builds of the genesis' feature level can read it.
+/// Whether builds of the genesis' feature level can read it. No genesis has admissions, because
+/// the parties of a founding have certificates.
 pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
+    let has_admissions = genesis.roster.has_admissions()
+        || genesis
+            .subjects
+            .iter()
+            .any(|it| it.admission_optional.is_some());
+    if has_admissions || genesis.grants.iter().any(is_later_grant) {
+        return false;
+    }
     if genesis.feature_level < MISSION_LEVEL && !genesis.constitution.mission_refs.is_empty() {
         return false;
     }

@@ -7,6 +7,7 @@
 mod activate;
 mod authorize;
 mod boot;
+mod bundled;
 pub(crate) mod claims;
 pub(crate) mod client;
 mod deciders;
@@ -14,6 +15,7 @@ mod effects;
 pub(crate) mod fence;
 mod freeze;
 mod genesis;
+mod joining;
 mod later_records;
 mod payload;
 pub(crate) mod proof;
@@ -31,6 +33,7 @@ pub(crate) mod transaction;
 pub use authorize::{check_approval, explain_answer};
 pub(crate) use authorize::{check_person_signed, is_usable_key};
 pub use fence::names_every_ground;
+pub use joining::roster_after_step;
 pub use relying_parties::origin_is_sound;
 
 use redlatch_types::event::{Accepted, Event};
@@ -90,6 +93,7 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::RaiseFeatureLevel(supports) => root::raise_feature_level(state, supports),
         Command::Rejoin(rejoin) => root::rejoin(state, rejoin),
         Command::ProveStopPath(pulse, heard) => proof::prove(state, pulse, heard),
+        Command::AdvanceRoster(next) => joining::advance(state, next),
         Command::CountBoot(claim) => boot::count(state, claim),
         Command::RecordApproval(approval) => authorize::record_approval(state, approval),
         Command::RecordDecline(decline) => authorize::record_decline(state, decline),

@@ -4,6 +4,7 @@
 //! journal are also checked at their activation. An action that was lawful earlier may not be
 //! lawful any more.
 
+use redlatch_types::event::Event;
 use redlatch_types::limits::{
     CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX,
 };
@@ -16,10 +17,11 @@ use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
 
 use super::deciders::{OrganismAfter, can_hold_keys};
-use super::{require, rollback, roster, terms};
+use super::{bundled, governance, require, rollback, roster, terms};
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
+use crate::evolve::evolve;
 use crate::planted::Bug;
-use crate::registry::APPROVAL_LEVEL;
+use crate::registry::{ADMISSION_LEVEL, APPROVAL_LEVEL};
 use crate::webauthn::CredentialKey;
 
 /// Refuses `payload`, proposed by `proposer`, unless it is well formed and lawful now.
@@ -29,6 +31,7 @@ pub(super) fn check_payload(
     proposer: &ClientIdentityV1,
     payload: &ActionPayload,
 ) -> Result<(), Refusal> {
+    bundled::check_admissions(state, governance, payload)?;
     let holds = match payload {
         ActionPayload::Land(land) => return check_landing(land),
         ActionPayload::ReleasePromote(swap)
@@ -49,7 +52,8 @@ pub(super) fn check_payload(
             return check_grant_change(state, governance, proposer, change);
         }
         ActionPayload::SubjectChange(change) => {
-            return check_subject_change(governance, proposer, change);
+            check_subject_change(governance, proposer, change)?;
+            return check_parts(state, proposer, change, payload);
         }
         ActionPayload::KeyChange(change) => return check_key_change(governance, proposer, change),
         ActionPayload::RosterChange(change) => roster::after(governance, change).is_some(),
@@ -64,6 +68,32 @@ pub(super) fn check_payload(
         ActionPayload::ResolveEffect(resolve) => return check_resolution(state, resolve),
     };
     holds.then_some(()).ok_or(Refusal::KernelFloor)
+}
+
+/// Checks the keys and the grant of an admission, each in the state that the earlier parts lead to.
+fn check_parts(
+    state: &Authority,
+    proposer: &ClientIdentityV1,
+    change: &SubjectPayload,
+    payload: &ActionPayload,
+) -> Result<(), Refusal> {
+    let SubjectPayload::Admit(admit) = change else {
+        return Ok(());
+    };
+    let mut after = state.without_actions();
+    evolve(
+        &mut after,
+        &Event::SubjectChanged(Box::new(admit.subject.clone())),
+    );
+    for part in payload.parts() {
+        check_payload(&after, governance(&after)?, proposer, &part)?;
+        if let ActionPayload::KeyChange(change) = part
+            && let KeyPayload::Enrol(key) = *change
+        {
+            evolve(&mut after, &Event::HumanKeyChanged(Box::new(key)));
+        }
+    }
+    Ok(())
 }
 
 /// Whether enough persons remain after the change to propose and approve others.
@@ -127,10 +157,14 @@ fn check_grant_change(
         GrantPayload::Promote(promotion) => check_promotion(state, governance, proposer, promotion),
         GrantPayload::Demote(id, tier) => {
             let stored = governance.grants.get(id).ok_or(Refusal::WrongState)?;
-            (*tier < stored.grant.max_tier)
+            // A lowered grant can still be demoted, so that it is never restored higher.
+            let highest = stored.grant.restorable_tier_optional;
+            (*tier < highest.unwrap_or(stored.grant.max_tier))
                 .then_some(())
                 .ok_or(Refusal::KernelFloor)
         }
+        GrantPayload::Renew(it) => bundled::check_renewal(state, governance, proposer, it),
+        GrantPayload::Restore(it) => bundled::check_restoration(governance, proposer, it),
         GrantPayload::Revoke(id) => {
             let is_known = governance.grants.contains_key(id);
             is_known.then_some(()).ok_or(Refusal::WrongState)
@@ -180,6 +214,8 @@ fn check_promotion(
         && grant.expires_at > state.clock.state_time
         && grant.issued_at <= state.clock.state_time
         && grant.budget > 0
+&& grant.daily_budget_optional != Some(0)
+&& grant.restorable_tier_optional.is_none()
         && bounded(grant.action_classes.len())
         && bounded(grant.risk_domains.len())
         && bounded(grant.resource_environment_scope.len());
@@ -197,6 +233,8 @@ fn has_same_terms(old: &AutonomyGrantV1, new: &AutonomyGrantV1) -> bool {
         && old.resource_environment_scope == new.resource_environment_scope
         && old.delegate_subject_ids == new.delegate_subject_ids
         && new.budget <= old.budget
+        && new.daily_budget_optional.unwrap_or(u64::MAX)
+            <= old.daily_budget_optional.unwrap_or(u64::MAX)
 }
 
 fn check_subject_change(
@@ -207,6 +245,16 @@ fn check_subject_change(
     match change {
         SubjectPayload::Enrol(subject) => {
             let new = subject_can_be_enrolled(governance, subject);
+            new.then_some(()).ok_or(Refusal::KernelFloor)
+        }
+        SubjectPayload::Admit(admit) => {
+            let new = subject_can_be_enrolled(governance, &admit.subject)
+                && bundled::is_for_one_subject(admit);
+            new.then_some(()).ok_or(Refusal::KernelFloor)
+        }
+        SubjectPayload::AddRepository(added) => {
+            let new = subject_can_be_enrolled(governance, &added.gate)
+                && bundled::repository_can_be_added(governance, added);
             new.then_some(()).ok_or(Refusal::KernelFloor)
         }
         SubjectPayload::Rotate(subject) => {
@@ -246,22 +294,26 @@ pub(super) fn subject_can_be_enrolled(governance: &Governance, subject: &ClientI
     !governance.subjects.contains_key(&subject.subject_id)
         && governance.subjects.len() < SUBJECTS_MAX
         && subject_is_sound(governance, subject)
+        && key_is_new(governance, &subject.public_key)
 }
 
 /// Whether `subject` may take the place of `known`, which has the same name. It stays a client of
-/// the same kind and person.
+/// the same kind and person. From [`ADMISSION_LEVEL`] on it may keep its key.
 pub(super) fn subject_can_be_rotated(
     governance: &Governance,
     known: &ClientIdentityV1,
     subject: &ClientIdentityV1,
 ) -> bool {
+    let keeps_key =
+        governance.feature_level >= ADMISSION_LEVEL && known.public_key == subject.public_key;
     known.actor_kind == subject.actor_kind
         && known.person_optional == subject.person_optional
         && subject_is_sound(governance, subject)
+        && (keeps_key || key_is_new(governance, &subject.public_key))
 }
 
-/// Checks a new or changed subject. Its key must appear nowhere else, and its name must not be that
-/// of a party in the roster. So no party acts in two roles.
+/// Checks a new or changed subject. Its name must not be that of a party in the roster, so that no
+/// party acts in two roles.
 fn subject_is_sound(governance: &Governance, subject: &ClientIdentityV1) -> bool {
     let name = subject.subject_id.as_str();
     subject.revoked_at_optional.is_none()
@@ -269,7 +321,6 @@ fn subject_is_sound(governance: &Governance, subject: &ClientIdentityV1) -> bool
         && !roster::names(&governance.roster).contains(name)
         && name != terms::OWNER
         && name != terms::ISSUER
-        && key_is_new(governance, &subject.public_key)
 }
 
 fn key_is_new(governance: &Governance, key: &PublicKey) -> bool {

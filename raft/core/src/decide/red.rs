@@ -208,7 +208,7 @@ fn latch_event(
             if (chain_position == ChainPlace::Next && current_epoch)
                 || Bug::GapStopsItsScopeOnly.planted() =>
         {
-            mandate(&entry.red_verdict, source)
+            mandate(&entry.red_verdict, source).at_level(governance.feature_level)
         }
         _ => Mandate::everything(),
     };

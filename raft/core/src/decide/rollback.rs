@@ -47,7 +47,7 @@ pub(super) fn answer(
     let (order, record) = (&rollback.order, outcome.record());
     let governance = governance(state)?;
     check_scope(governance, outcome.scope())?;
-    let subject = governance.subject_by_key(outcome.key());
+    let subject = governance.reporter_by_key(outcome.key());
     if subject.is_none_or(|it| it.subject_id != order.executor_subject_id) {
         return Err(Refusal::Unauthorized);
     }

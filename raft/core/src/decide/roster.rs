@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::PublicKey;
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
-    ConstitutionV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, Seat,
+    ConstitutionV1, JoiningV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, Seat,
 };
 use redlatch_types::sign::check_key;
+use redlatch_types::{NodeId, PublicKey};
 
 use super::terms;
 use crate::authority::Governance;
@@ -22,7 +22,10 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
         RosterPayload::Join(node) => {
             let can_join = node.seat == Seat::Learner
                 && roster.nodes.len() < NODES_MAX
-                && node_is_new(governance, node);
+                && node_is_new(governance, node)
+                && node
+                    .joining_optional
+                    .is_none_or(|it| can_complete(roster, it));
             next.nodes.push(can_join.then(|| node.clone())?);
             next.nodes.sort_by_key(|n| n.node_id);
         }
@@ -31,20 +34,52 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
             let can_be_promoted =
                 node.seat == Seat::Learner && roster.voters().count() < VOTERS_MAX;
             node.seat = can_be_promoted.then_some(Seat::Voter)?;
+            node.joining_optional
+                .take_if(|it| it.replaces_optional.is_none());
         }
         RosterPayload::Remove(id) => {
             let node = roster.node(*id)?;
             let can_leave = node.seat == Seat::Learner || roster.voters().count() > VOTERS_MIN;
             can_leave.then_some(())?;
             next.nodes.retain(|n| n.node_id != *id);
+            next.nodes
+                .iter_mut()
+                .for_each(|node| forget_replaced(node, *id));
+        }
+        RosterPayload::Readmit(id, admission) => {
+            let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
+            // Readers take a new roster with the same nodes for a change of the verifiers.
+            (node.admission_optional.as_ref() != Some(admission)).then_some(())?;
+            node.admission_optional = Some(admission.clone());
         }
     }
     Some(next)
 }
 
+/// Whether a new node could become a voter, and the node that it replaces exists.
+fn can_complete(roster: &RosterV1, joining: JoiningV1) -> bool {
+    roster.voters().count() < VOTERS_MAX
+        && joining
+            .replaces_optional
+            .is_none_or(|id| roster.node(id).is_some())
+}
+
+/// A node whose predecessor has left has nothing more to replace.
+fn forget_replaced(node: &mut RosterNode, removed: NodeId) {
+    if node
+        .joining_optional
+        .is_some_and(|it| it.replaces_optional == Some(removed))
+    {
+        let promotion = JoiningV1 {
+            replaces_optional: None,
+        };
+        node.joining_optional = (node.seat == Seat::Learner).then_some(promotion);
+    }
+}
+
 /// The roster in which `node` is a learner because it lost its disk. `None` if fewer than two
 /// voters would remain.
-pub(super) fn rejoined(governance: &Governance, node: redlatch_types::NodeId) -> Option<RosterV1> {
+pub(super) fn rejoined(governance: &Governance, node: NodeId) -> Option<RosterV1> {
     let mut next = governance.roster.clone();
     next.roster_epoch = next.roster_epoch.next();
     let seat = next.nodes.iter_mut().find(|n| n.node_id == node)?;

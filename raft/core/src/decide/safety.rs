@@ -16,7 +16,7 @@ use redlatch_types::records::{
 use redlatch_types::{LatchNumber, Refusal, Signed, TransactionId};
 
 use super::transaction::snapshot;
-use super::{Decision, check_signer, governance, require, rollback, terms};
+use super::{Decision, activate, check_signer, governance, require, rollback, terms};
 use crate::authority::{Attempt, Authority, Governance, Latch, LatchState, TransactionStage};
 use crate::planted::Bug;
 
@@ -183,17 +183,15 @@ fn grants_after_stop(
         let named = mandate.scopes.iter().any(|s| match s {
             RedScope::Everything => true,
             RedScope::Subject(subject) => *subject == stored.grant.subject_id,
+            RedScope::Repository(name) => stored.grant.reaches_into(name),
             RedScope::Intent(..) | RedScope::Mission(..) | RedScope::ActionClass(..) => false,
         });
         if named && mandate.verbs.contains(&NegativeVerb::Revoke) {
             events.push(Event::GrantRevoked(*id));
         } else if named && mandate.verbs.contains(&NegativeVerb::Demote) {
-            let lowered = AutonomyGrantV1 {
-                max_tier: terms::one_lower(stored.grant.max_tier),
-                issued_at: now,
-                autonomy_epoch: governance.epoch.autonomy_epoch.next(),
-                ..stored.grant.clone()
-            };
+            let grant = &stored.grant;
+            let tier = terms::one_lower(grant.restorable_tier_optional.unwrap_or(grant.max_tier));
+            let lowered = activate::lowered(governance, grant, tier, now);
             remaining.push(lowered.clone());
             events.push(Event::GrantDemoted(*id, Box::new(lowered)));
         } else {

@@ -170,7 +170,7 @@ fn check_budget(
             t.transaction.applicable_grant_id == intent.applicable_grant_id && holds(state, id)
         })
         .count() as u64;
-    let within_budget = grant.committed + preparing < grant.grant.budget;
+    let within_budget = preparing < grant.left(state.clock.state_time);
     require(within_budget, Refusal::BudgetExceeded, Bug::BudgetIgnored)
 }
 

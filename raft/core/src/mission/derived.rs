@@ -70,6 +70,8 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
         | Event::DeclineRecorded(..)
         | Event::Declined(..)
         | Event::Mission(..)
+        | Event::Voided(..)
+        | Event::RepositoryAdded(..)
         | Event::MissionsRecorded(..) => Vec::new(),
     }
 }

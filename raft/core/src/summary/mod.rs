@@ -72,10 +72,21 @@ pub fn what(payload: &ActionPayload) -> String {
         ActionPayload::GrantChange(change) => grant(change),
         ActionPayload::SubjectChange(change) => match &**change {
             SubjectPayload::Enrol(s) => format!("enrol {} with key {}", s.subject_id, s.public_key),
+            SubjectPayload::Rotate(s) if s.admission_optional.is_some() => {
+                format!("renew the admission of {}", s.subject_id)
+            }
             SubjectPayload::Rotate(s) => {
                 format!("give {} the key {}", s.subject_id, s.public_key)
             }
             SubjectPayload::Revoke(subject) => format!("revoke {subject}"),
+            SubjectPayload::Admit(it) => format!(
+                "admit {} as {}",
+                it.subject.subject_id, it.subject.actor_kind
+            ),
+            SubjectPayload::AddRepository(it) => format!(
+                "add repository {} with gate {}",
+                it.repository.name, it.gate.subject_id
+            ),
         },
         ActionPayload::KeyChange(change) => match &**change {
             KeyPayload::Enrol(key) => {
@@ -88,7 +99,14 @@ pub fn what(payload: &ActionPayload) -> String {
             KeyPayload::Revoke(old) => format!("revoke key {old}"),
         },
         ActionPayload::RosterChange(change) => match &**change {
-            RosterPayload::Join(node) => format!("node {} ({}) joins", node.node_id, node.name),
+            RosterPayload::Join(node) => match node
+                .joining_optional
+                .and_then(|it| it.replaces_optional)
+            {
+                Some(old) => format!("node {} ({}) replaces node {old}", node.node_id, node.name),
+                None => format!("node {} ({}) joins", node.node_id, node.name),
+            },
+            RosterPayload::Readmit(id, _) => format!("renew the admission of node {id}"),
             RosterPayload::Promote(id) => format!("node {id} becomes a voter"),
             RosterPayload::Remove(id) => format!("node {id} leaves"),
         },
@@ -152,5 +170,13 @@ fn grant(change: &GrantPayload) -> String {
         ),
         GrantPayload::Demote(id, tier) => format!("lower grant {id} to {tier}"),
         GrantPayload::Revoke(id) => format!("revoke grant {id}"),
+        GrantPayload::Renew(it) => format!("{} may act {} more times", it.subject_id, it.budget),
+        GrantPayload::Restore(it) => {
+            let tiers = it
+                .grants
+                .iter()
+                .map(|it| format!("{} to {}", it.subject_id, it.tier));
+            format!("restore {}", tiers.collect::<Vec<_>>().join(", "))
+        }
     }
 }

@@ -6,11 +6,12 @@
 use std::fmt::Display;
 
 use redlatch_types::records::{
-    ActionPayload, AddedPinV1, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, GrantPayload,
-    HumanKeyV1, IndependenceSpecV1, KeyPayload, ModePayload, PinnedParty, PolicyClauseV1,
-    PromotionPayload, RecoveryV1, RelyingPartyV1, ReplacedPersonsV1, ResourceScope, RootActV1,
-    RosterNode, RosterPayload, RosterV1, RosterVerifier, SafetyKernelV1, SubjectPayload,
-    VerifierSeat,
+    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, ClientIdentityV1,
+    ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1, KeyPayload,
+    ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, RecoveryV1, RelyingPartyV1,
+    RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1, ResourceScope,
+    RestorationPayload, RestoredGrant, RootActV1, RosterNode, RosterPayload, RosterV1,
+    RosterVerifier, SafetyKernelV1, SubjectPayload, VerifierSeat,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
@@ -26,10 +27,14 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
         ActionPayload::ModeActivate(mode) => activation(mode),
         ActionPayload::GrantChange(change) => match &**change {
             GrantPayload::Promote(it) => promotion(it),
+            GrantPayload::Renew(it) => renewal(it),
+            GrantPayload::Restore(it) => restoration(it),
             GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
         },
         ActionPayload::SubjectChange(change) => match &**change {
             SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => subject(it),
+            SubjectPayload::Admit(it) => admit(it),
+            SubjectPayload::AddRepository(it) => repository(it),
             SubjectPayload::Revoke(_) => Vec::new(),
         },
         ActionPayload::KeyChange(change) => match &**change {
@@ -38,6 +43,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
         },
         ActionPayload::RosterChange(change) => match &**change {
             RosterPayload::Join(it) => node(it),
+            RosterPayload::Readmit(_, it) => admission(Some(it)),
             RosterPayload::Promote(_) | RosterPayload::Remove(_) => Vec::new(),
         },
         ActionPayload::VerifierSetChange(set) => set.iter().flat_map(verifier).collect(),
@@ -207,8 +213,10 @@ fn grant(it: &AutonomyGrantV1) -> Vec<Term> {
         constitution_epoch,
         autonomy_epoch,
         delegate_subject_ids,
+        daily_budget_optional,
+        restorable_tier_optional,
     } = it;
-    vec![
+    let mut terms = vec![
         term("given to", subject_id),
         term("as", role_id),
         term("in mode", mode),
@@ -223,7 +231,10 @@ fn grant(it: &AutonomyGrantV1) -> Vec<Term> {
         term("under constitution", constitution_epoch),
         term("with autonomy epoch", autonomy_epoch),
         term("may be used for them by", list(delegate_subject_ids)),
-    ]
+    ];
+    terms.extend(daily_budget_optional.map(|it| term("how often on one day", it)));
+    terms.extend(restorable_tier_optional.map(|it| term("can be restored to", it)));
+    terms
 }
 
 fn subject(it: &ClientIdentityV1) -> Vec<Term> {
@@ -238,9 +249,10 @@ fn subject(it: &ClientIdentityV1) -> Vec<Term> {
         created_at,
         revoked_at_optional,
         person_optional,
+        admission_optional,
     } = it;
     let person = person_optional.as_ref().unwrap_or(subject_id);
-    vec![
+    let terms = vec![
         term("subject", subject_id),
         term("kind", actor_kind),
         term("key", public_key),
@@ -251,7 +263,8 @@ fn subject(it: &ClientIdentityV1) -> Vec<Term> {
         term("from", rfc3339(*created_at)),
         term("revoked", time_or_no(*revoked_at_optional)),
         term("client of", person),
-    ]
+    ];
+    [admission(admission_optional.as_deref()), terms].concat()
 }
 
 fn human_key(it: &HumanKeyV1) -> Vec<Term> {
@@ -301,15 +314,23 @@ fn node(it: &RosterNode) -> Vec<Term> {
         log_key,
         cosigner_key,
         record_key,
+        admission_optional,
+        joining_optional,
     } = it;
-    vec![
+    let mut terms = vec![
         term("node", node_id),
         term("name", name),
         term("as", seat),
         term("log key", log_key),
         term("cosigner key", cosigner_key),
         term("record key", record_key),
-    ]
+    ];
+    terms.extend(admission(admission_optional.as_deref()));
+    if let Some(JoiningV1 { replaces_optional }) = joining_optional {
+        terms.push(term("becomes a voter", "when it has caught up"));
+        terms.extend(replaces_optional.map(|it| term("then leaves: node", it)));
+    }
+    terms
 }
 
 fn verifier(it: &RosterVerifier) -> Vec<Term> {
@@ -321,8 +342,9 @@ fn verifier(it: &RosterVerifier) -> Vec<Term> {
         witness_key,
         builds_digest,
         policy_digest,
+        admission_optional,
     } = it;
-    vec![
+    let terms = vec![
         term("verifier", verifier_id),
         term("  share", identifier),
         term("  failure domain", failure_domain),
@@ -330,7 +352,109 @@ fn verifier(it: &RosterVerifier) -> Vec<Term> {
         term("  witness key", witness_key),
         term("  builds", builds_digest),
         term("  policy", policy_digest),
+    ];
+    [terms, admission(admission_optional.as_deref())].concat()
+}
+
+/// Without an admission there is no line, so that the text is that of earlier builds.
+fn admission(it: Option<&AdmissionV1>) -> Vec<Term> {
+    let Some(it) = it else {
+        return Vec::new();
+    };
+    let AdmissionV1 {
+        tls_key: _,
+        expires_at,
+        enrolment: _,
+        address,
+        peer_address,
+    } = it;
+    let mut terms = vec![
+        term("fingerprint", it.fingerprint()),
+        term("TLS key", it.pin()),
+        term("admitted until", rfc3339(*expires_at)),
+    ];
+    let addresses = [("address", address), ("address for nodes", peer_address)];
+    let addresses = addresses
+        .into_iter()
+        .filter(|(_, it)| !it.as_str().is_empty());
+    terms.extend(addresses.map(|(name, it)| term(name, it)));
+    terms
+}
+
+fn admit(it: &AdmitPayload) -> Vec<Term> {
+    let AdmitPayload {
+        subject: admitted,
+        human_keys,
+        grant_optional,
+    } = it;
+    let mut terms = subject(admitted);
+    terms.extend(human_keys.iter().flat_map(human_key));
+    terms.extend(grant_optional.iter().flat_map(promotion));
+    terms
+}
+
+fn repository(it: &RepositoryPayload) -> Vec<Term> {
+    let RepositoryPayload {
+        repository: RepositoryV1 { name, url },
+        gate,
+        subjects,
+    } = it;
+    let terms = vec![
+        term("repository", name),
+        term("found at", url),
+        term("open to", list(subjects)),
+    ];
+    [terms, subject(gate)].concat()
+}
+
+fn renewal(it: &RenewalPayload) -> Vec<Term> {
+    let RenewalPayload {
+        grant_id,
+        subject_id,
+        budget,
+        daily_budget_optional,
+        expires_at,
+        dataset_digest,
+        rollback_digest,
+    } = it;
+    vec![
+        term("renews grant", grant_id),
+        term("given to", subject_id),
+        term("how often from now on", budget),
+        term(
+            "how often on one day",
+            daily_budget_optional.unwrap_or(*budget),
+        ),
+        term("until", rfc3339(*expires_at)),
+        term("on the data", dataset_digest),
+        term("taken back by", rollback_digest),
     ]
+}
+
+fn restoration(it: &RestorationPayload) -> Vec<Term> {
+    let RestorationPayload {
+        grants,
+        dataset_digest,
+        rollback_digest,
+    } = it;
+    let restored = |it: &RestoredGrant| {
+        let RestoredGrant {
+            grant_id,
+            subject_id,
+            tier,
+        } = it;
+        [
+            term("restores grant", grant_id),
+            term("  of", subject_id),
+            term("  to tier", tier),
+        ]
+    };
+    let mut terms: Vec<Term> = grants.iter().flat_map(restored).collect();
+    terms.extend([
+        term("on the data", dataset_digest),
+        term("taken back by", rollback_digest),
+    ]);
+    terms
 }
 
 /// The terms of an act of the root.

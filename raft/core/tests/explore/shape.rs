@@ -156,6 +156,7 @@ impl ShapeBuilder<'_> {
             feature_level: _,
             root_acts: _,
             last_key_epoch: _,
+            repositories: _,
         } = governance;
         self.number(self.scenario.point(self.now) as u64);
         self.number(*organism_epoch);

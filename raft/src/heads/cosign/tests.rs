@@ -43,6 +43,8 @@ fn roster(voters: u64) -> RosterV1 {
         log_key: key(id, 1).public_key(),
         cosigner_key: key(id, 2).public_key(),
         record_key: key(id, 3).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     };
     let party = PinnedParty {
         name: Name::new("party").expect("a name"),

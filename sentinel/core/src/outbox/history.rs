@@ -156,6 +156,7 @@ impl Outbox {
             RedScope::Mission(..)
             | RedScope::Subject(..)
             | RedScope::ActionClass(..)
+            | RedScope::Repository(..)
             | RedScope::Everything => None,
         };
         let number = red.number;

@@ -459,7 +459,9 @@ impl Outbox {
             | Event::DeclineRecorded(..)
             | Event::Declined(..)
             | Event::Mission(..)
-            | Event::MissionsRecorded(..) => {}
+            | Event::MissionsRecorded(..)
+            | Event::Voided(..)
+            | Event::RepositoryAdded(..) => {}
         }
     }
 

@@ -86,6 +86,8 @@ pub fn parties() -> Parties {
         log_key: key(100 + n).public_key(),
         cosigner_key: key(110 + n).public_key(),
         record_key: key(node_key(n)).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     };
     let pinned = |name: &str, n: u8| PinnedParty {
         name: id(name),
@@ -106,6 +108,7 @@ pub fn parties() -> Parties {
             witness_key: key(n + 10).public_key(),
             builds_digest: digest("builds"),
             policy_digest: digest("policy"),
+            admission_optional: None,
         })
         .collect();
     let subject = |name: &str, kind, n| Subject {
@@ -371,6 +374,7 @@ impl World {
             effect_deadline_ms: 10 * MINUTE,
             mission_id_optional: None,
             ingress: Ingress::Cli,
+            asks_persons_optional: None,
         }
     }
 

@@ -18,6 +18,8 @@ pub fn fourth_node() -> RosterNode {
         log_key: key(104).public_key(),
         cosigner_key: key(114).public_key(),
         record_key: key(node_key(4)).public_key(),
+        admission_optional: None,
+        joining_optional: None,
     }
 }
 
@@ -198,6 +200,7 @@ pub fn new_subject(name: &str, n: u8) -> ClientIdentityV1 {
         created_at: START,
         revoked_at_optional: None,
         person_optional: None,
+        admission_optional: None,
     }
 }
 
@@ -225,4 +228,20 @@ pub fn production(mut record: GenesisV1) -> GenesisV1 {
         receipt.target_constitution_digest = record.constitution.digest();
     }
     record
+}
+
+/// The admission of a party with these signing keys.
+pub fn admission(role: &str, name: &str, keys: &[PublicKey], expires_at: u64) -> Box<AdmissionV1> {
+    let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
+    let enrolment = format!(
+        r#"{{"role":"{role}","name":"{name}",{},"tls_key":"AAAA"}}"#,
+        keys.join(",")
+    );
+    Box::new(AdmissionV1 {
+        tls_key: Bytes(vec![0; 3]),
+        expires_at,
+        enrolment: Bytes(enrolment.into_bytes()),
+        address: Text::default(),
+        peer_address: Text::default(),
+    })
 }

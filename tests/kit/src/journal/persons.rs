@@ -120,6 +120,7 @@ impl World {
             effect_deadline_ms: 10 * MINUTE,
             mission_id_optional: None,
             ingress: Ingress::Cli,
+            asks_persons_optional: None,
         }
     }
     /// Freezes a change of the organism, proposed by the governor.

@@ -136,13 +136,54 @@ impl Authority {
         validity: Option<(u64, u64)>,
     ) -> Result<Certificate, Failure> {
         let mut params = params_of(identity)?;
-        if let Some((first, last)) = validity {
-            let at = |ms: u64| date_time_ymd(1970, 1, 1) + Duration::from_secs(ms / 1_000);
-            (params.not_before, params.not_after) = (at(first), at(last));
+        if let Some(validity) = validity {
+            set_validity(&mut params, validity);
         }
         let certificate = params.signed_by(key, &self.0);
         certificate.map_err(|error| failed(&error))
     }
+}
+
+/// A certificate that its own key signs, as PEM. Only an admission makes it count.
+///
+/// # Errors
+/// [`Failure`] if the certificate cannot be made.
+pub(crate) fn self_signed(
+    identity: &PeerIdentity,
+    key: &KeyPair,
+    validity: (u64, u64),
+) -> Result<String, Failure> {
+    let mut params = named_params_of(identity)?;
+    set_validity(&mut params, validity);
+    Ok(params
+        .self_signed(key)
+        .map_err(|error| failed(&error))?
+        .pem())
+}
+
+/// A request for a certificate (PKCS #10), as PEM.
+///
+/// # Errors
+/// [`Failure`] if the request cannot be made.
+pub(crate) fn request(identity: &PeerIdentity, key: &KeyPair) -> Result<String, Failure> {
+    let request = named_params_of(identity)?.serialize_request(key);
+    request
+        .and_then(|it| it.pem())
+        .map_err(|error| failed(&error))
+}
+
+fn set_validity(params: &mut CertificateParams, (first, last): (u64, u64)) {
+    let at = |ms: u64| date_time_ymd(1970, 1, 1) + Duration::from_secs(ms / 1_000);
+    (params.not_before, params.not_after) = (at(first), at(last));
+}
+
+/// Like [`params_of`], with a common name. An issuer must have a name, and authorities expect one in a request.
+fn named_params_of(identity: &PeerIdentity) -> Result<CertificateParams, Failure> {
+    let mut params = params_of(identity)?;
+    params
+        .distinguished_name
+        .push(DnType::CommonName, identity.name.as_str());
+    Ok(params)
 }
 
 /// Parameters of a process's certificate. It does not expire.

@@ -132,6 +132,7 @@ impl Writer<'_> {
                 key: process_folder.own_file("tls.key"),
                 authority: process_folder.shared_file("authority/ca.pem"),
                 pins: self.pins.clone(),
+                roster: PathBuf::new(),
             },
         }
     }
@@ -167,6 +168,8 @@ impl Writer<'_> {
             let candidates = verifiers::Candidates {
                 source: process_folder.shared_file(&format!("repositories/{repository}.git")),
                 repository,
+                more: BTreeMap::new(),
+                hosts: Vec::new(),
             };
             let files = self.files(&process_folder);
             let (addresses, genesis) = (&self.addresses, self.genesis);

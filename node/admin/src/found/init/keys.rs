@@ -110,6 +110,8 @@ impl Maker<'_> {
             cosigner_key: self.key(&subfolder, "cosigner.key")?.public_key(),
             record_key: self.key(&subfolder, "record.key")?.public_key(),
             name,
+            admission_optional: None,
+            joining_optional: None,
         })
     }
 
@@ -127,6 +129,7 @@ impl Maker<'_> {
             witness_key: self.key(&subfolder, "witness.key")?.public_key(),
             builds_digest: any_build(),
             policy_digest: any_policy(),
+            admission_optional: None,
         })
     }
 

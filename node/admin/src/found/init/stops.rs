@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use redlatch_client::config::is_unset;
 use redlatch_link::transport::Tls;
 use redlatch_types::records::{GenesisV1, ORGANISM_REALM};
+use redlatch_types::sentinel_rules::EVERY_ADDED;
 use serde::Serialize;
 
 use crate::found::configs::{Addresses, ProcessFiles};
@@ -90,6 +91,11 @@ pub(crate) fn branches(repository: &str) -> String {
     format!("{repository}:refs/heads/")
 }
 
+/// The sentinel's rule that allows every branch of every repository that persons add.
+pub(crate) fn added_branches() -> String {
+    format!("{EVERY_ADDED}refs/heads/")
+}
+
 /// The rules of a development organism's sentinel. They allow actions on branches of its repositories, and changes to
 /// the organism.
 pub(super) fn development_rules(genesis: &GenesisV1) -> SentinelRules {
@@ -98,6 +104,7 @@ pub(super) fn development_rules(genesis: &GenesisV1) -> SentinelRules {
         .filter(|it| it.as_str() != ORGANISM_REALM)
         .map(|it| branches(it.as_str()))
         .collect();
+    allowed.push(added_branches());
     allowed.extend(own_resources());
     allowed.sort();
     allowed.dedup();

@@ -49,6 +49,8 @@ struct Evaluate {
     evaluators: Option<Vec<String>>,
     git: Git,
     evidence: Evidence,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    repositories: BTreeMap<String, Exceptions>,
 }
 
 #[derive(Serialize)]
@@ -57,23 +59,44 @@ struct Git {
     #[serde(skip_serializing_if = "is_unset")]
     source: PathBuf,
     symlinks: &'static str,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    hosts: Vec<GitHost>,
+}
+
+#[derive(Serialize)]
+struct Exceptions {
+    source: PathBuf,
+}
+
+/// A place from which a verifier fetches added repositories, and its login there.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct GitHost {
+    pub(crate) prefix: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub(crate) token_file: PathBuf,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub(crate) ssh_key: PathBuf,
 }
 
 #[derive(Serialize)]
 struct Evidence {
     runner_keys: Vec<String>,
+    admitted_runners: bool,
 }
 
-/// The repository whose candidates a verifier judges.
+/// The repositories whose candidates a verifier judges.
 pub(crate) struct Candidates {
-    /// Its name, as in grants.
+    /// Name of the first one, as in grants.
     pub repository: String,
     /// Path or URL from which candidates are fetched. Empty if it is not known yet.
     pub(crate) source: PathBuf,
+    /// The sources of more repositories, by name.
+    pub(crate) more: BTreeMap<String, PathBuf>,
+    pub(crate) hosts: Vec<GitHost>,
 }
 
-/// Configures the verifier `name`. It accepts gate receipts from enrolled runners. Without a source or a runner it could
-/// not judge anything, so it rejects every intent.
+/// Configures the verifier `name`. It accepts gate receipts from enrolled runners. Without a source it could not judge
+/// anything, so it rejects every intent.
 pub(crate) fn config(
     name: &str,
     files: ProcessFiles,
@@ -85,7 +108,7 @@ pub(crate) fn config(
     let subjects = genesis.subjects.iter();
     let runners = subjects.filter(|subject| subject.actor_kind == ActorKind::Runner);
     let runner_keys: Vec<String> = runners.map(|it| it.public_key.to_string()).collect();
-    let can_judge = !is_unset(&candidates.source) && !runner_keys.is_empty();
+    let can_judge = !is_unset(&candidates.source);
     let mut peers = addresses.verifiers.clone();
     peers.remove(name);
     VerifierToml {
@@ -110,8 +133,17 @@ pub(crate) fn config(
                 repository: candidates.repository,
                 source: candidates.source,
                 symlinks: "inside",
+                hosts: candidates.hosts,
             },
-            evidence: Evidence { runner_keys },
+            evidence: Evidence {
+                runner_keys,
+                admitted_runners: true,
+            },
+            repositories: candidates
+                .more
+                .into_iter()
+                .map(|(name, source)| (name, Exceptions { source }))
+                .collect(),
         },
         tls: files.tls,
     }

@@ -8,13 +8,16 @@ use redlatch_client::config::ClientConfig;
 use redlatch_gate::config::GateConfig;
 use redlatch_link::config::{self, Sources};
 use redlatch_link::keys::store_key;
+use redlatch_link::world;
 use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
 use redlatch_types::{Bytes, Digest, Envelope, SigningKey};
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
-use super::super::{genesis, samples};
+use super::super::bundle::Bundle;
+use super::super::plan::Plan;
+use super::super::{certificates, genesis, samples};
 use super::*;
 use crate::found::init::certificates::{Authority, AuthorityFiles};
 
@@ -84,12 +87,18 @@ impl Host {
             data: Some(self.path("data")),
             fingerprint: Some(self.bundle.fingerprint()),
             listen: None,
-            repository: None,
+            repository: Vec::new(),
+            fetch_from: Vec::new(),
+            token_file: None,
+            ssh_key: None,
+            repo: None,
+            certificate: None,
         }
     }
 
     fn install_with(&self, arguments: &Install) -> Result<InstalledFiles, Failure> {
-        let installation = Installation::new(arguments, &self.bundle)?;
+        let public = PublicFile::Bundle(Box::new(self.bundle.clone()));
+        let installation = Installation::new(arguments, &public)?;
         installation.confirm()?;
         installation.write()
     }
@@ -175,7 +184,8 @@ fn tells_persons_to_agree_and_operators_to_start() {
     ] {
         let host = Host::new(role);
         let arguments = host.arguments();
-        let installation = Installation::new(&arguments, &host.bundle).expect("its bundle");
+        let public = PublicFile::Bundle(Box::new(host.bundle.clone()));
+        let installation = Installation::new(&arguments, &public).expect("its bundle");
         let next = installation.next_step();
         assert!(next.contains(command), "{next}");
     }
@@ -199,7 +209,7 @@ fn a_verifier_rejects_everything_until_its_source_is_known() {
     assert!(text.contains("next line.\nevaluators = []\n"), "{text}");
     assert!(text.contains("\n# source = "), "{text}");
     let chosen = |text: &str| Install {
-        repository: Some(repository(text).expect("a repository")),
+        repository: vec![repository(text).expect("a repository")],
         ..host.arguments()
     };
     let unknown = chosen("other=/srv/other.git");

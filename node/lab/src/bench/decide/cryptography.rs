@@ -391,6 +391,7 @@ mod tests {
             effect_deadline_ms: MINUTE_MS,
             mission_id_optional: None,
             ingress: Ingress::Cli,
+            asks_persons_optional: None,
         }
     }
 

@@ -179,7 +179,7 @@ pub(super) fn may_approve(
     intent: &SovereignActionIntentV1,
     key: &HumanKeyV1,
 ) -> bool {
-    key.scopes.contains(&intent.action) && is_usable_key(governance, key)
+    intent.classes().all(|it| key.scopes.contains(&it)) && is_usable_key(governance, key)
 }
 
 /// Whether the key is live and of a kind that is allowed.

@@ -225,6 +225,7 @@ impl AcceptedStep<'_> {
                     RedScope::Everything => true,
                     RedScope::Subject(subject) => *subject == stored.grant.subject_id,
                     RedScope::ActionClass(class) => stored.grant.action_classes.contains(class),
+                    RedScope::Repository(name) => stored.grant.reaches_into(name),
                     RedScope::Intent(_) | RedScope::Mission(_) => false,
                 });
                 !in_scope || stored.grant.max_tier == redlatch_types::records::Tier::A0

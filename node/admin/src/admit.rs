@@ -1,0 +1,235 @@
+//! `redlatch admit`: lets a party join a running organism.
+//!
+//! ```text
+//!   enrol, on the new host ─▶ NAME.enrol ─▶ admit ─▶ one intent ─▶ persons see the fingerprint, and decide
+//!   install, on the new host ◀── NAME.admission ◀── in force ◀──────┘
+//! ```
+//!
+//! The command can be repeated at any point. It continues with a waiting intent, and writes the file again for a party
+//! that is admitted.
+
+mod change;
+mod development;
+mod public_file;
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_client::answer::Admitted;
+use redlatch_client::client::time_limit;
+use redlatch_client::in_force::InForce;
+use redlatch_client::intent::cause::Circumstances;
+use redlatch_client::propose::{await_change, propose_once};
+use redlatch_client::{Client, Failure, FollowUp};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::output::{self, note};
+use redlatch_terminal::{Common, Done};
+use redlatch_types::SubjectId;
+use redlatch_types::records::AdmissionV1;
+
+use crate::found::admission::AdmissionFile;
+use crate::found::enrolment::PartyRole;
+use crate::found::gather::{self, Public};
+use crate::found::install::public_file::PublicFile;
+use change::{Newcomer, Options};
+
+/// Pause between two questions whether the witnesses have signed the new roster.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// How long the witnesses may take for that.
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Options of `redlatch admit`.
+#[derive(Args)]
+pub struct Admit {
+    /// NAME.enrol from `redlatch enrol`; for a person also the passkeys from `redlatch console enrol`. With --new, a name.
+    #[arg(required = true, value_name = "FILES")]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    options: Options,
+    /// File for the newcomer. Default: NAME.admission.
+    #[arg(long, value_name = "FILE", conflicts_with = "new")]
+    out: Option<PathBuf>,
+    /// How long to wait for the persons, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
+    wait: u64,
+    /// In a development organism: enrol, admit and install a party with this role, all at once.
+    #[arg(long, value_name = "ROLE")]
+    new: Option<PartyRole>,
+    /// IP address of such a node.
+    #[arg(long, value_name = "IP", requires = "new", default_value_t = Ipv4Addr::LOCALHOST.into())]
+    address: IpAddr,
+}
+
+/// Runs `redlatch admit`.
+pub async fn run(arguments: &Admit, common: &Common) -> Done {
+    let client = common.current_client("operator").await?;
+    let (newcomer, local) = match arguments.new {
+        Some(role) => {
+            let (newcomer, local) =
+                development::enrol(common, &client, role, &arguments.files, arguments.address)?;
+            (newcomer, Some(local))
+        }
+        None => (read(&arguments.files)?, None),
+    };
+    let party = &newcomer.enrolment;
+    note(&format!(
+        "admitting {}, whose enrolment has the fingerprint {}",
+        party.party(),
+        party.fingerprint()
+    ));
+    let approvers = local.iter().flat_map(|it| &it.approvers);
+    let admitted = admit(
+        client,
+        common,
+        &newcomer,
+        arguments,
+        &approvers.collect::<Vec<_>>(),
+    )
+    .await?;
+    let (until, bytes) = (admitted.record.admission.expires_at, admitted.to_bytes());
+    let public = PublicFile::Admission(Box::new(admitted));
+    let (path, next) = match &local {
+        Some(local) => local.install(party, &public)?,
+        None => {
+            let path = arguments
+                .out
+                .clone()
+                .unwrap_or_else(|| format!("{}.admission", party.name).into());
+            file::replace_file(&path, &bytes, Access::Public)?;
+            let next = format!(
+                "send {} to the host of {}, and read the fingerprint aloud; there: redlatch install {}.admission",
+                path.display(),
+                party.name,
+                party.name
+            );
+            (path, next)
+        }
+    };
+    let answer = Admitted {
+        party: party.party(),
+        until: output::time(until),
+        file: path.display().to_string(),
+        fingerprint: public.fingerprint(),
+    };
+    common.print(&answer, |it| {
+        output::lines(&[
+            ("admitted", it.party.clone()),
+            ("until", it.until.clone()),
+            ("file", it.file.clone()),
+            ("fingerprint", it.fingerprint.clone()),
+        ])
+    })?;
+    note(&format!("next: {next}"));
+    Ok(0)
+}
+
+/// Reads one enrolment, and the passkeys that belong to it.
+fn read(files: &[PathBuf]) -> Result<Newcomer, Failure> {
+    let (mut parties, mut passkeys) = (Vec::new(), Vec::new());
+    for path in files {
+        match gather::read(path)? {
+            Public::Enrolment(enrolment) => parties.push(*enrolment),
+            Public::Passkey(key) => passkeys.push(*key),
+        }
+    }
+    match <[_; 1]>::try_from(parties) {
+        Ok([enrolment]) => Ok(Newcomer::new(enrolment, passkeys)),
+        Err(parties) => Err(Failure::new(
+            ExitCode::Usage,
+            format!("the files have {} enrolments", parties.len()),
+        )
+        .hint("name exactly one NAME.enrol: persons decide on each party by itself")),
+    }
+}
+
+/// Gets the admission decided, unless it is in force. Returns the file for the newcomer.
+async fn admit(
+    mut client: Client,
+    common: &Common,
+    newcomer: &Newcomer,
+    arguments: &Admit,
+    approvers: &[&SubjectId],
+) -> Result<AdmissionFile, Failure> {
+    let until = Monotonic::now().plus(time_limit(arguments.wait));
+    // A gap in the configuration must show before persons decide.
+    public_file::contacts(&client, common, newcomer.enrolment.role)?;
+    loop {
+        let rules = client.in_force().await?;
+        rules.check_admission_level("an admission")?;
+        let circumstances = Circumstances::of(&client, &rules).await?;
+        let now = client.signed_status().await?.record().state_time;
+        let (admission, payload) =
+            change::of(newcomer, &arguments.options, &rules, client.rosters(), now)?;
+        let Some(payload) = payload else {
+            note(&format!(
+                "{} is admitted already; --renew asks persons for a later end",
+                newcomer.enrolment.name
+            ));
+            return finish(client, common, newcomer, admission).await;
+        };
+        let intent = propose_once(&client, payload).await?;
+        if approvers.is_empty() {
+            let kind = client.genesis.kind;
+            note(&format!(
+                "waiting for persons: {}",
+                FollowUp::Approve {
+                    intent,
+                    others: 0,
+                    kind
+                }
+            ));
+        }
+        let approved = development::approve(common, approvers, intent, &rules);
+        let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved)
+        else {
+            return finish(client, common, newcomer, admission).await;
+        };
+        if !circumstances
+            .allow_another_proposal(&client, &failure)
+            .await
+        {
+            return Err(match failure.code {
+                ExitCode::Unavailable => {
+                    failure.hint("run this command again: it continues with the same intent")
+                }
+                _ => failure,
+            });
+        }
+        note("proposing the admission again: a change to the organism came between");
+        client.follow().await?;
+    }
+}
+
+/// Waits until a node shows the admission, and the witnesses have signed that of a seat.
+async fn finish(
+    mut client: Client,
+    common: &Common,
+    newcomer: &Newcomer,
+    admission: AdmissionV1,
+) -> Result<AdmissionFile, Failure> {
+    let started = Monotonic::now();
+    loop {
+        client.restart_deadline();
+        client.follow().await?;
+        let rules = InForce {
+            roster: client.rosters().roster().clone(),
+            ..client.in_force().await?
+        };
+        if change::admission_of(&newcomer.enrolment, &rules) == Some(&admission) {
+            return public_file::of(&client, common, &newcomer.enrolment, &rules, admission);
+        }
+        if started.elapsed() > WITNESS_TIMEOUT {
+            return Err(Failure::new(
+                ExitCode::Unavailable,
+                "the admission is decided, but too few verifiers have signed it",
+            )
+            .hint("bring three verifiers back, then run this command again"));
+        }
+        client.nodes.prefer_next_node();
+        world::sleep(POLL_INTERVAL).await;
+    }
+}

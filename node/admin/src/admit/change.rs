@@ -1,0 +1,612 @@
+//! The one change that admits a party. Pure, apart from the digests of two files.
+//!
+//! All times count from the beginning of the day. So a repeated command builds the same change, and finds its intent.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::in_force::InForce;
+use redlatch_client::propose::grants::{BUDGET, LIFE_S};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file;
+use redlatch_types::limits::DAY_MS;
+use redlatch_types::records::{
+    ActionClass, ActionPayload, ActorKind, AdmissionV1, AdmitPayload, AutonomyGrantV1,
+    ClientIdentityV1, HumanKeyV1, JoiningV1, ORGANISM_REALM, PromotionPayload, RepositoryPayload,
+    RepositoryV1, ResourceScope, RiskClass, RosterNode, RosterPayload, Seat, SubjectPayload, Text,
+    Tier,
+};
+use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{Bytes, Digest, Name, SubjectId};
+
+use crate::found::configs::port;
+use crate::found::enrolment::{Enrolment, PartyRole};
+use crate::found::{certificates, genesis};
+
+/// What the operator says about the newcomer.
+#[derive(Args, Clone, Debug)]
+pub(super) struct Options {
+    /// Repository on which the party acts; may be repeated. Default: the only one, or all for a person or operator. With a
+    /// gate, NAME=URL adds a new repository.
+    #[arg(long = "repository", value_name = "NAME[=URL]", value_parser = repository)]
+    repositories: Vec<(Name, Option<Text>)>,
+    /// Agent or runner that may act on the new repository; may be repeated. Persons and operators always may.
+    #[arg(long = "for", value_name = "SUBJECT")]
+    subjects: Vec<SubjectId>,
+    /// The node or verifier whose place the newcomer takes.
+    #[arg(long, value_name = "NAME")]
+    replaces: Option<String>,
+    /// Give an agent a first grant at tier A1, with this file as the data that justifies it.
+    #[arg(long, value_name = "FILE", requires = "rollback_plan")]
+    dataset: Option<PathBuf>,
+    /// File that describes how to take that grant back.
+    #[arg(long, value_name = "FILE", requires = "dataset")]
+    rollback_plan: Option<PathBuf>,
+    /// Days for which the admission is valid.
+    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u64).range(1..3_650))]
+    days: u64,
+    /// Give a party of the organism a new end. Nothing else changes.
+    #[arg(long, conflicts_with_all = ["repositories", "subjects", "replaces", "dataset"])]
+    renew: bool,
+}
+
+fn repository(text: &str) -> Result<(Name, Option<Text>), String> {
+    let (name, url) = text
+        .split_once('=')
+        .map_or((text, None), |(name, url)| (name, Some(url)));
+    let login = url.and_then(|it| it.split_once("://")?.1.split('/').next()?.rsplit_once('@'));
+    let is_http = url.is_some_and(|it| it.starts_with("http"));
+    if url == Some("") || login.is_some_and(|(login, _)| is_http || login.contains(':')) {
+        return Err(
+            "write a path or a URL without a login, because every party can read it".to_owned(),
+        );
+    }
+    let url = url
+        .map(Text::new)
+        .transpose()
+        .map_err(|it| it.to_string())?;
+    Ok((Name::new(name).map_err(|it| it.to_string())?, url))
+}
+
+/// The public files of a party that joins.
+pub(super) struct Newcomer {
+    pub(super) enrolment: Enrolment,
+    passkeys: Vec<HumanKeyV1>,
+    /// The ports of a node: for other nodes, and for clients.
+    pub(super) node_ports: [u16; 2],
+}
+
+impl Newcomer {
+    pub(super) fn new(enrolment: Enrolment, mut passkeys: Vec<HumanKeyV1>) -> Newcomer {
+        passkeys.sort_by_key(HumanKeyV1::id);
+        passkeys.dedup();
+        Newcomer {
+            enrolment,
+            passkeys,
+            node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
+        }
+    }
+
+    fn admission(&self, expires_at: u64) -> Result<AdmissionV1, Failure> {
+        let party = &self.enrolment;
+        let at = |port: u16| Text::lossy(&format!("{}:{port}", party.address));
+        let [peer_address, address] = match party.role {
+            PartyRole::Node => self.node_ports.map(at),
+            PartyRole::Verifier => [Text::default(), at(port::VERIFIER)],
+            _ => Default::default(),
+        };
+        Ok(AdmissionV1 {
+            tls_key: Bytes(certificates::public_key(party)?),
+            expires_at,
+            enrolment: Bytes(party.to_json()),
+            address,
+            peer_address,
+        })
+    }
+}
+
+/// The admission of the party with this name, unless it is revoked.
+pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<&'a AdmissionV1> {
+    let (name, roster) = (party.name.as_str(), &rules.roster);
+    let admission = match party.role {
+        PartyRole::Node => {
+            &roster
+                .nodes
+                .iter()
+                .find(|it| it.name.as_str() == name)?
+                .admission_optional
+        }
+        PartyRole::Verifier => {
+            &roster
+                .verifiers
+                .iter()
+                .find(|it| it.verifier_id.as_str() == name)?
+                .admission_optional
+        }
+        _ => &enrolled(rules, name)?.admission_optional,
+    };
+    admission.as_deref()
+}
+
+fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
+    let mut subjects = rules.subjects.iter();
+    subjects.find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
+}
+
+/// The admission at state time `now`, and the change that puts it into force. No change if it is in force.
+///
+/// # Errors
+/// [`Failure`] if the name is used, or if the options do not fit the party or the organism.
+pub(super) fn of(
+    newcomer: &Newcomer,
+    options: &Options,
+    rules: &InForce,
+    rosters: &RosterChain,
+    now: u64,
+) -> Result<(AdmissionV1, Option<ActionPayload>), Failure> {
+    let (party, today) = (&newcomer.enrolment, now - now % DAY_MS);
+    check_options(newcomer, options)?;
+    let admission = newcomer.admission(today + (options.days + 1) * DAY_MS)?;
+    let current = admission_of(party, rules).filter(|it| it.enrolment == admission.enrolment);
+    if let Some(current) = current.filter(|it| !options.renew || **it == admission) {
+        return Ok((current.clone(), None));
+    }
+    let change = Change {
+        newcomer,
+        options,
+        rules,
+        admission: Box::new(admission.clone()),
+        today,
+    };
+    if options.renew {
+        return Ok((admission, Some(change.renewal()?)));
+    }
+    check_name_is_new(party, rules, rosters)?;
+    let payload = match party.role.actor_kind() {
+        Some(kind) => ActionPayload::SubjectChange(Box::new(change.subject(kind)?)),
+        None if party.role == PartyRole::Node => change.node(rosters)?,
+        None => change.verifier()?,
+    };
+    Ok((admission, Some(payload)))
+}
+
+fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> {
+    let (role, name) = (newcomer.enrolment.role, &newcomer.enrolment.name);
+    if matches!(role, PartyRole::Sentinel | PartyRole::Actuator) {
+        let text = format!("persons cannot admit the {role}: only the root changes it");
+        return Err(Failure::new(ExitCode::Refused, text).hint("see redlatch root draft --help"));
+    }
+    let has_url = options.repositories.iter().any(|(_, url)| url.is_some());
+    let mut passkeys = newcomer.passkeys.iter();
+    let mistakes = [
+        (
+            options.replaces.is_some() && !role.has_seat(),
+            "--replaces is for a node or verifier",
+        ),
+        (
+            !options.repositories.is_empty() && role.has_seat(),
+            "--repository is not for a node or verifier",
+        ),
+        (
+            has_url && (role != PartyRole::Gate || options.repositories.len() > 1),
+            "a new repository needs a gate of its own: enrol one, and name only this repository",
+        ),
+        (
+            !options.subjects.is_empty() && !has_url,
+            "--for needs --repository NAME=URL",
+        ),
+        (
+            options.dataset.is_some() && role != PartyRole::Agent,
+            "only an agent gets a first grant",
+        ),
+        (
+            passkeys.any(|it| {
+                role != PartyRole::Person || it.subject_id.as_str() != name || options.renew
+            }),
+            "passkeys belong to the first admission of their own person",
+        ),
+        (
+            role == PartyRole::Person && newcomer.passkeys.is_empty() && !options.renew,
+            "a person needs a passkey: also name the files from redlatch console enrol",
+        ),
+    ];
+    match mistakes.iter().find(|(is_made, _)| *is_made) {
+        Some((_, text)) => Err(usage(format!("cannot admit {role}/{name}: {text}"))),
+        None => Ok(()),
+    }
+}
+
+/// A name is never used twice, because configurations and the journal may still have the old party under it.
+fn check_name_is_new(
+    party: &Enrolment,
+    rules: &InForce,
+    rosters: &RosterChain,
+) -> Result<(), Failure> {
+    let (name, roster) = (party.name.as_str(), &rules.roster);
+    let is_used = rules
+        .subjects
+        .iter()
+        .any(|it| it.subject_id.as_str() == name)
+        || roster.has_seat(name)
+        || rosters.has_removed(name)
+        || [&roster.sentinel, &roster.actuator]
+            .iter()
+            .any(|it| it.name.as_str() == name);
+    if !is_used {
+        return Ok(());
+    }
+    let text = format!("the organism has or had a party named {name}");
+    Err(Failure::new(ExitCode::Refused, text).hint("enrol the newcomer under a new name; for a party that is still in the organism, add --renew"))
+}
+
+/// Everything that the change is built from.
+struct Change<'a> {
+    newcomer: &'a Newcomer,
+    options: &'a Options,
+    rules: &'a InForce,
+    admission: Box<AdmissionV1>,
+    today: u64,
+}
+
+impl Change<'_> {
+    fn renewal(self) -> Result<ActionPayload, Failure> {
+        let (party, roster) = (&self.newcomer.enrolment, &self.rules.roster);
+        let (role, admission) = (party.role.to_string(), self.admission);
+        let is_same = |name: &str, keys: &[_]| admission.describes(&role, name, keys);
+        let node = roster.nodes.iter().find(|it| {
+            party.role == PartyRole::Node
+                && is_same(
+                    it.name.as_str(),
+                    &[it.log_key, it.cosigner_key, it.record_key],
+                )
+        });
+        let verifier = roster.verifiers.iter().position(|it| {
+            party.role == PartyRole::Verifier
+                && is_same(it.verifier_id.as_str(), &[it.vote_key, it.witness_key])
+        });
+        let subject = enrolled(self.rules, &party.name).filter(|it| {
+            Some(it.actor_kind) == party.role.actor_kind() && is_same(&party.name, &[it.public_key])
+        });
+        Ok(match (node, verifier, subject) {
+            (Some(node), ..) => ActionPayload::RosterChange(Box::new(RosterPayload::Readmit(
+                node.node_id,
+                admission,
+            ))),
+            (_, Some(seat), _) => {
+                let mut seats = roster.verifiers.clone();
+                seats[seat].admission_optional = Some(admission);
+                ActionPayload::VerifierSetChange(seats)
+            }
+            (.., Some(subject)) => {
+                let renewed = ClientIdentityV1 {
+                    admission_optional: Some(admission),
+                    ..subject.clone()
+                };
+                ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(renewed)))
+            }
+            (None, None, None) => {
+                let text = format!(
+                    "cannot renew {}: the organism has no such party with these keys",
+                    party.party()
+                );
+                return Err(usage(text).hint(
+                    "use the enrolment with its current keys; for a newcomer, leave out --renew",
+                ));
+            }
+        })
+    }
+
+    fn node(self, rosters: &RosterChain) -> Result<ActionPayload, Failure> {
+        let nodes = &self.rules.roster.nodes;
+        let find = |name: &String| {
+            let found = nodes.iter().find(|it| it.name.as_str() == name);
+            found
+                .map(|it| it.node_id)
+                .ok_or_else(|| usage(format!("no node of the roster is named {name}")))
+        };
+        let replaces_optional = self.options.replaces.as_ref().map(find).transpose()?;
+        let highest = rosters
+            .all_nodes()
+            .chain(nodes)
+            .map(|it| it.node_id.0)
+            .max();
+        let node = RosterNode {
+            seat: Seat::Learner,
+            admission_optional: Some(self.admission),
+            joining_optional: Some(JoiningV1 { replaces_optional }),
+            ..genesis::node(&self.newcomer.enrolment, highest.unwrap_or_default() + 1)?
+        };
+        Ok(ActionPayload::RosterChange(Box::new(RosterPayload::Join(
+            node,
+        ))))
+    }
+
+    fn verifier(self) -> Result<ActionPayload, Failure> {
+        let (party, mut seats) = (
+            &self.newcomer.enrolment,
+            self.rules.roster.verifiers.clone(),
+        );
+        let is_replaced = |name: &str| self.options.replaces.as_deref() == Some(name);
+        let Some(seat) = seats
+            .iter_mut()
+            .find(|it| is_replaced(it.verifier_id.as_str()))
+        else {
+            return Err(
+                usage("a new verifier takes the seat of one of the four".to_owned())
+                    .hint("name it with --replaces: redlatch key status lists them"),
+            );
+        };
+        seat.verifier_id = genesis::name(party)?;
+        seat.failure_domain = party
+            .domain
+            .parse()
+            .map_err(|error| usage(format!("the failure domain {error}")))?;
+        (seat.vote_key, seat.witness_key) = (
+            genesis::key(party, "vote")?,
+            genesis::key(party, "witness")?,
+        );
+        seat.admission_optional = Some(self.admission);
+        Ok(ActionPayload::VerifierSetChange(seats))
+    }
+
+    fn subject(self, actor_kind: ActorKind) -> Result<SubjectPayload, Failure> {
+        let party = &self.newcomer.enrolment;
+        let subject = ClientIdentityV1 {
+            subject_id: genesis::name(party)?,
+            actor_kind,
+            public_key: genesis::key(party, "signing")?,
+            app_host_identity: Text::lossy("redlatch admit"),
+            enrollment_evidence: Digest::of(party.fingerprint().as_bytes()),
+            scopes: self.scopes(actor_kind)?,
+            issuer: genesis::name(party)?,
+            created_at: self.today,
+            revoked_at_optional: None,
+            person_optional: None,
+            admission_optional: Some(self.admission.clone()),
+        };
+        if let [(name, Some(url))] = &self.options.repositories[..] {
+            let repository = RepositoryV1 {
+                name: name.clone(),
+                url: url.clone(),
+            };
+            return Ok(SubjectPayload::AddRepository(Box::new(RepositoryPayload {
+                repository,
+                gate: subject,
+                subjects: self.users(name)?,
+            })));
+        }
+        Ok(SubjectPayload::Admit(Box::new(AdmitPayload {
+            grant_optional: self.first_grant(&subject)?,
+            human_keys: self.newcomer.passkeys.clone(),
+            subject,
+        })))
+    }
+
+    /// The realms of a subject. Persons and operators also act on the organism.
+    fn scopes(&self, kind: ActorKind) -> Result<Vec<Name>, Failure> {
+        let (known, named) = (repositories(self.rules), &self.options.repositories);
+        let listed = || {
+            known
+                .iter()
+                .map(Name::as_str)
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
+        for (name, url) in named {
+            let is_known = known.contains(name) || name.as_str() == ORGANISM_REALM;
+            if is_known && url.is_some() {
+                return Err(usage(format!("the name {name} is used")).hint(
+                    "choose another name; for one more gate of a repository, leave out the URL",
+                ));
+            }
+            if !known.contains(name) && url.is_none() {
+                return Err(
+                    usage(format!("the organism has no repository named {name}")).hint(format!(
+                        "it has {}; a gate with --repository NAME=URL adds one",
+                        listed()
+                    )),
+                );
+            }
+        }
+        let mut scopes: BTreeSet<Name> = named.iter().map(|(name, _)| name.clone()).collect();
+        if scopes.is_empty() {
+            if kind == ActorKind::Gate || known.len() > 1 && !governs(kind) {
+                return Err(usage("--repository is missing".to_owned()).hint(format!(
+                    "name one of {}; a gate with --repository NAME=URL adds a new one",
+                    listed()
+                )));
+            }
+            scopes.clone_from(&known);
+        }
+        scopes.extend(Name::new(ORGANISM_REALM).ok().filter(|_| governs(kind)));
+        Ok(scopes.into_iter().collect())
+    }
+
+    /// The subjects that get a new repository.
+    fn users(&self, repository: &Name) -> Result<Vec<SubjectId>, Failure> {
+        let named = &self.options.subjects;
+        if let Some(unknown) = named
+            .iter()
+            .find(|it| enrolled(self.rules, it.as_str()).is_none())
+        {
+            return Err(usage(format!("--for: no subject is named {unknown}")));
+        }
+        let subjects = self
+            .rules
+            .subjects
+            .iter()
+            .filter(|it| it.revoked_at_optional.is_none() && !it.scopes.contains(repository));
+        let users = subjects.filter(|it| governs(it.actor_kind) || named.contains(&it.subject_id));
+        let sorted: BTreeSet<SubjectId> = users.map(|it| it.subject_id.clone()).collect();
+        Ok(sorted.into_iter().collect())
+    }
+
+    /// A grant at A1 for landings of low risk on the subject's branches.
+    fn first_grant(&self, subject: &ClientIdentityV1) -> Result<Option<PromotionPayload>, Failure> {
+        let (Some(dataset), Some(plan)) = (&self.options.dataset, &self.options.rollback_plan)
+        else {
+            return Ok(None);
+        };
+        let branches = |name: &Name| ResourceScope {
+            repository: name.clone(),
+            ref_prefix: Text::lossy("refs/heads/"),
+        };
+        let grant = AutonomyGrantV1 {
+            subject_id: subject.subject_id.clone(),
+            role_id: Name::new("developer").map_err(|error| usage(error.to_string()))?,
+            mode: self.rules.epoch.active_mode,
+            max_tier: Tier::A1,
+            action_classes: vec![ActionClass::Land],
+            risk_domains: vec![RiskClass::Low],
+            resource_environment_scope: subject.scopes.iter().map(branches).collect(),
+            budget: BUDGET,
+            promotion_receipt_id: Digest::ZERO,
+            issued_at: self.today,
+            expires_at: self.today + DAY_MS + LIFE_S * 1_000,
+            constitution_epoch: self.rules.constitution.constitution_epoch,
+            autonomy_epoch: self.rules.epoch.autonomy_epoch.next(),
+            delegate_subject_ids: Vec::new(),
+            daily_budget_optional: None,
+            restorable_tier_optional: None,
+        };
+        Ok(Some(PromotionPayload {
+            grant,
+            replaces_optional: None,
+            dataset_digest: file::digest_file(dataset)?,
+            rollback_digest: file::digest_file(plan)?,
+        }))
+    }
+}
+
+fn governs(kind: ActorKind) -> bool {
+    matches!(kind, ActorKind::Human | ActorKind::Operator)
+}
+
+/// The repositories that have or had a gate.
+pub(super) fn repositories(rules: &InForce) -> BTreeSet<Name> {
+    let gates = rules
+        .subjects
+        .iter()
+        .filter(|it| it.actor_kind == ActorKind::Gate);
+    let scopes = gates.flat_map(|it| &it.scopes);
+    scopes
+        .filter(|it| it.as_str() != ORGANISM_REALM)
+        .cloned()
+        .collect()
+}
+
+fn usage(text: String) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use redlatch_types::SigningKey;
+
+    use super::*;
+    use crate::found::enrolment::tests::party;
+    use crate::found::samples::{self, CREATED_AT};
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        options: Options,
+    }
+
+    fn change_at(
+        role: PartyRole,
+        name: &str,
+        options: &str,
+        now: u64,
+    ) -> Result<ActionPayload, String> {
+        let root = SigningKey::from_seed([1; 32]).public_key();
+        let genesis =
+            genesis::of(&samples::plan(), root, CREATED_AT, Digest::ZERO).expect("a genesis");
+        let rosters = RosterChain::of_genesis(&genesis).expect("a roster");
+        let rules = InForce::of_genesis(genesis).expect("a mode");
+        let line = Line::try_parse_from(format!("admit {options}").split_whitespace())
+            .map_err(|it| it.to_string())?;
+        let newcomer = Newcomer::new(party(role, name, 1), Vec::new());
+        let (_, payload) =
+            of(&newcomer, &line.options, &rules, &rosters, now).map_err(|it| it.text)?;
+        Ok(payload.expect("not admitted yet"))
+    }
+
+    #[test]
+    fn a_repeat_on_the_same_day_builds_the_same_change() {
+        let at = |now| change_at(PartyRole::Node, "n4", "--replaces n2", now).expect("a change");
+        assert_eq!(at(CREATED_AT), at(CREATED_AT + DAY_MS - 1));
+    }
+
+    #[test]
+    fn a_new_repository_goes_to_persons_operators_and_the_named_subjects() {
+        let change = change_at(
+            PartyRole::Gate,
+            "web-gate",
+            "--repository web=/srv/web.git --for runner",
+            CREATED_AT,
+        );
+        let Ok(ActionPayload::SubjectChange(change)) = change else {
+            panic!("{change:?}")
+        };
+        let SubjectPayload::AddRepository(added) = *change else {
+            panic!("{change:?}")
+        };
+        let users: Vec<&str> = added.subjects.iter().map(|it| it.as_str()).collect();
+        assert_eq!(users, ["anna", "ben", "cleo", "operator", "runner"]);
+    }
+
+    #[test]
+    fn refuses_what_does_not_fit_with_its_reason() {
+        use PartyRole::{Agent, Gate, Node, Person, Sentinel, Verifier};
+        for (role, name, options, reason) in [
+            (Agent, "anna", "", "has or had a party named anna"),
+            (Node, "v1", "", "has or had a party named v1"),
+            (Agent, "agent", "--renew", "no such party with these keys"),
+            (Sentinel, "second", "", "only the root changes it"),
+            (Person, "dora", "", "needs a passkey"),
+            (
+                Node,
+                "n4",
+                "--replaces n9",
+                "no node of the roster is named n9",
+            ),
+            (Verifier, "v5", "", "takes the seat of one of the four"),
+            (Agent, "sam", "--repository web", "no repository named web"),
+            (
+                Agent,
+                "sam",
+                "--repository web=/srv/web.git",
+                "needs a gate of its own",
+            ),
+            (Gate, "second", "", "--repository is missing"),
+            (
+                Gate,
+                "second",
+                "--repository shop=/srv/other.git",
+                "the name shop is used",
+            ),
+            (
+                Gate,
+                "second",
+                "--repository web=/srv/web.git --for zoe",
+                "no subject is named zoe",
+            ),
+            (
+                Gate,
+                "second",
+                "--repository web=https://token@git.example/web.git",
+                "without a login",
+            ),
+        ] {
+            let refused = change_at(role, name, options, CREATED_AT).expect_err(reason);
+            assert!(
+                refused.contains(reason),
+                "{role} {name} {options}: {refused}"
+            );
+        }
+    }
+}

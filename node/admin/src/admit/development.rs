@@ -1,0 +1,207 @@
+//! `redlatch admit --new`: in a development organism one command does the work of the newcomer, the operator and the
+//! persons, because all their keys are in one folder.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use redlatch_client::approve::Approve;
+use redlatch_client::in_force::InForce;
+use redlatch_client::propose::key_record;
+use redlatch_client::{Client, Failure, Reporter, authenticator};
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_model::config::NodeConfig;
+use redlatch_terminal::Common;
+use redlatch_types::records::{ActorKind, OrganismKind};
+use redlatch_types::{IntentDigest, SubjectId};
+
+use super::change::Newcomer;
+use crate::dev;
+use crate::found::configs::HostSettings;
+use crate::found::enrol::enrol_locally;
+use crate::found::enrolment::{Enrolment, PartyRole, check_name};
+use crate::found::init::configs::listen;
+use crate::found::install::public_file::PublicFile;
+
+/// How long an approval may take to come into force.
+const APPROVAL_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A new party in the folder of a development organism.
+pub(super) struct LocalParty {
+    folder: PathBuf,
+    host: IpAddr,
+    diagnostics: SocketAddr,
+    /// The founding persons whose authenticators are files.
+    pub(super) approvers: Vec<SubjectId>,
+}
+
+fn organism<'a>(common: &'a Common, client: &Client) -> Option<&'a Path> {
+    common
+        .dir
+        .as_deref()
+        .filter(|_| client.genesis.kind == OrganismKind::Development)
+}
+
+/// Creates the keys of a party, or reads them again.
+pub(super) fn enrol(
+    common: &Common,
+    client: &Client,
+    role: PartyRole,
+    names: &[PathBuf],
+    host: IpAddr,
+) -> Result<(Newcomer, LocalParty), Failure> {
+    let usage = |text: &str| Failure::new(ExitCode::Usage, text);
+    let organism = organism(common, client).ok_or_else(|| {
+        usage("--new needs the --dir of a development organism")
+            .hint("in production, run redlatch enrol on the new host")
+    })?;
+    let ([name], false) = (names, role.has_seat() && role != PartyRole::Node) else {
+        return Err(usage("--new takes one name, for a subject or a node"));
+    };
+    let name = name.to_string_lossy();
+    check_name(&name).map_err(|why| usage(&why))?;
+    let folder = organism
+        .join(if role.has_seat() { "nodes" } else { "clients" })
+        .join(&*name);
+    if folder.exists() && !folder.join("keys").exists() {
+        return Err(
+            usage(&format!("the organism has a party named {name}")).hint("choose a new name")
+        );
+    }
+    let enrolment = enrol_locally(role, &name, &folder, host)?;
+    let mut passkeys = Vec::new();
+    if role == PartyRole::Person {
+        let (secret, person) = (
+            folder.join(authenticator::FILE),
+            name.parse().map_err(|_| usage("the name is invalid"))?,
+        );
+        if !secret.exists() {
+            authenticator::create_with_record(&secret, person)?;
+        }
+        passkeys.push(key_record(&file::beside(&secret, ".key"))?);
+    }
+    let (mut newcomer, ports) = (Newcomer::new(enrolment, passkeys), listen()?);
+    newcomer.node_ports = [ports.peers.port(), ports.clients.port()];
+    let persons = client
+        .genesis
+        .subjects
+        .iter()
+        .filter(|it| it.actor_kind == ActorKind::Human)
+        .map(|it| it.subject_id.clone());
+    let has_file = |it: &SubjectId| {
+        organism
+            .join("clients")
+            .join(it.as_str())
+            .join(authenticator::FILE)
+            .exists()
+    };
+    Ok((
+        newcomer,
+        LocalParty {
+            folder,
+            host,
+            diagnostics: ports.diagnostics,
+            approvers: persons.filter(has_file).collect(),
+        },
+    ))
+}
+
+/// Approves an intent as so many of these persons as the rules require.
+pub(super) async fn approve(
+    common: &Common,
+    persons: &[&SubjectId],
+    intent: IntentDigest,
+    rules: &InForce,
+) -> Result<(), Failure> {
+    let required =
+        usize::try_from(rules.constitution.human_approvals_required).unwrap_or(usize::MAX);
+    let request = Approve {
+        intent,
+        wait: APPROVAL_TIMEOUT,
+        event_id: None,
+    };
+    let approvals = persons.iter().take(required).map(async |person| {
+        let common = Common {
+            config: None,
+            subject: None,
+            ..common.clone()
+        };
+        let client = common
+            .client(person.as_str())?
+            .with_reporter(Reporter::default());
+        client.approve(&request, |_: &_, _: &_| Ok(true)).await
+    });
+    try_join_all(approvals).await.map(drop)
+}
+
+/// The peer address of every node in the folder, by name. `None` for a production organism.
+pub(super) fn peers(
+    common: &Common,
+    client: &Client,
+) -> Result<Option<BTreeMap<String, String>>, Failure> {
+    let Some(organism) = organism(common, client) else {
+        return Ok(None);
+    };
+    let address = |(name, file): (String, PathBuf)| {
+        let node: NodeConfig = config::load(&Sources::none().file(&file))?;
+        Ok((name, node.listen.peers.to_string()))
+    };
+    dev::nodes(organism)?
+        .into_iter()
+        .map(address)
+        .collect::<Result<_, _>>()
+        .map(Some)
+}
+
+impl LocalParty {
+    /// Writes the party's files. Returns its configuration file, and the next step.
+    pub(super) fn install(
+        &self,
+        party: &Enrolment,
+        public: &PublicFile,
+    ) -> Result<(PathBuf, String), Failure> {
+        let has_authenticator = party.role == PartyRole::Person;
+        let host = HostSettings {
+            data: if party.role.has_seat() {
+                "./data"
+            } else {
+                "./state"
+            }
+            .into(),
+            listen: self.host,
+            repositories: Vec::new(),
+            git_hosts: Vec::new(),
+            diagnostics: Some(self.diagnostics),
+            authenticator: match has_authenticator {
+                true => Path::new(".").join(authenticator::FILE),
+                false => PathBuf::new(),
+            },
+        };
+        for (name, bytes) in public.files(party, &self.folder, &host, None)? {
+            file::replace_file(&self.folder.join(name), &bytes, Access::Public)?;
+        }
+        let file = |name| self.folder.join(name).display().to_string();
+        let (config, next) = match party.role {
+            PartyRole::Node => (
+                "node.toml",
+                format!("redlatch-node --config {}", file("node.toml")),
+            ),
+            PartyRole::Gate => (
+                "gate.toml",
+                format!(
+                    "redlatch --config {} gate install --repo PATH",
+                    file("gate.toml")
+                ),
+            ),
+            _ => (
+                "client.toml",
+                format!("add --as {} to a command", party.name),
+            ),
+        };
+        Ok((self.folder.join(config), next))
+    }
+}

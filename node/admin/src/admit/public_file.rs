@@ -1,0 +1,133 @@
+//! Builds the file for the newcomer from the operator's own configuration.
+
+use std::collections::BTreeMap;
+
+use redlatch_client::in_force::InForce;
+use redlatch_client::{Client, Failure};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::{file, setup};
+use redlatch_terminal::Common;
+use redlatch_types::Bytes;
+use redlatch_types::records::{ActorKind, AdmissionV1};
+
+use super::{change, development};
+use crate::found::admission::{AdmissionFile, AdmissionFileV1};
+use crate::found::configs::{Addresses, Pins};
+use crate::found::enrolment::{Enrolment, PartyRole};
+
+/// The file for an admitted party.
+pub(super) fn of(
+    client: &Client,
+    common: &Common,
+    party: &Enrolment,
+    rules: &InForce,
+    admission: AdmissionV1,
+) -> Result<AdmissionFile, Failure> {
+    let (config, name) = (client.config(), party.name.as_str());
+    let (addresses, pins) = contacts(client, common, party.role)?;
+    let node = rules
+        .roster
+        .nodes
+        .iter()
+        .find(|it| it.name.as_str() == name);
+    let gates = rules
+        .subjects
+        .iter()
+        .filter(|it| it.actor_kind == ActorKind::Gate);
+    let (repositories, number) = match gates.clone().find(|it| it.subject_id.as_str() == name) {
+        Some(gate) => (
+            gate.scopes.clone(),
+            gates.filter(|it| it.created_at < gate.created_at).count() as u64,
+        ),
+        None => (
+            change::repositories(rules).into_iter().collect(),
+            node.map_or(0, |it| it.node_id.0),
+        ),
+    };
+    let links = client.rosters().links().iter();
+    AdmissionFile::of(AdmissionFileV1 {
+        genesis: setup::read_genesis(&config.genesis)?.envelope().clone(),
+        authority: Bytes(file::read_file(&config.tls.authority)?),
+        links: links.map(|it| Bytes(it.to_string().into_bytes())).collect(),
+        admission,
+        addresses,
+        pins,
+        repositories: repositories.iter().map(ToString::to_string).collect(),
+        number,
+    })
+}
+
+/// Addresses and pins of the parties without an admission, as far as a party with this role calls them.
+///
+/// # Errors
+/// [`Failure`] if the configuration lacks one.
+pub(super) fn contacts(
+    client: &Client,
+    common: &Common,
+    role: PartyRole,
+) -> Result<(Addresses, Pins), Failure> {
+    let (config, roster) = (client.config(), client.rosters().roster());
+    let nodes = roster
+        .nodes
+        .iter()
+        .filter(|it| it.admission_optional.is_none())
+        .map(|it| it.name.as_str());
+    let calls_verifiers = role.has_seat() || role == PartyRole::Operator;
+    let verifiers = roster
+        .verifiers
+        .iter()
+        .filter(|it| calls_verifiers && it.admission_optional.is_none());
+    let nodes = pick("nodes", &config.nodes, nodes)?;
+    let peers = match development::peers(common, client)?.filter(|_| role == PartyRole::Node) {
+        Some(peers) => pick("peers", &peers, nodes.keys().map(String::as_str))?,
+        None => nodes
+            .iter()
+            .filter_map(|(name, it)| Some((name.clone(), peer_address(it)?)))
+            .collect(),
+    };
+    let mut pins = config.tls.pins.clone();
+    pins.retain(|party, _| {
+        party
+            .split_once('/')
+            .is_none_or(|(_, name)| !client.rosters().has_removed(name))
+    });
+    let addresses = Addresses {
+        peers,
+        nodes,
+        verifiers: pick(
+            "verifiers",
+            &config.verifiers,
+            verifiers.map(|it| it.verifier_id.as_str()),
+        )?,
+        sentinel: config.sentinel.clone(),
+        red_line: String::new(),
+        hold_line: config.actuator.clone(),
+    };
+    Ok((addresses, pins))
+}
+
+/// The addresses of these parties, from the section `key` of a configuration.
+fn pick<'a>(
+    key: &str,
+    addresses: &BTreeMap<String, String>,
+    names: impl Iterator<Item = &'a str>,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let entry = |name: &str| match addresses.get(name) {
+        Some(address) => Ok((name.to_owned(), address.clone())),
+        None => Err(Failure::new(
+            ExitCode::Usage,
+            format!("`{key}.{name}` is not set, and the newcomer needs that address"),
+        )
+        .hint("run this command with the configuration of an operator")),
+    };
+    names.map(entry).collect()
+}
+
+/// A production node serves other nodes one port below its clients.
+fn peer_address(for_clients: &str) -> Option<String> {
+    let (host, port) = for_clients.rsplit_once(':')?;
+    Some(format!(
+        "{host}:{}",
+        port.parse::<u16>().ok()?.checked_sub(1)?
+    ))
+}

@@ -1,0 +1,110 @@
+//! `NAME.admission`: the public file that `redlatch admit` writes and `redlatch install` reads.
+//!
+//! ```text
+//!   genesis ─▶ roster changes with their proofs ─▶ keys and addresses of the admitted nodes and verifiers
+//!   the operator's configuration ─▶ pins and addresses of the founding ones, the sentinel and the actuator
+//! ```
+//!
+//! No key signs it: the newcomer compares its fingerprint with the operator. It gives no right, because every party takes
+//! the admission from the journal.
+
+use minicbor::{Decode, Encode};
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_types::receipt::Receipt;
+use redlatch_types::records::{AdmissionV1, GenesisV1, RosterV1, Text};
+use redlatch_types::roster_chain::RosterChain;
+use redlatch_types::{Bytes, Canonical, Envelope};
+
+use super::configs::{Addresses, Pins, Surroundings, port};
+
+/// The content of the file.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub(crate) struct AdmissionFileV1 {
+    #[n(0)]
+    pub(crate) genesis: Envelope,
+    /// Certificate of the authority, as PEM.
+    #[n(1)]
+    pub(crate) authority: Bytes,
+    /// The receipts of the roster changes as text, in order.
+    #[n(2)]
+    pub(crate) links: Vec<Bytes>,
+    #[n(3)]
+    pub(crate) admission: AdmissionV1,
+    /// Addresses of the parties without an admission.
+    #[n(4)]
+    pub(crate) addresses: Addresses,
+    /// Pins of the same parties.
+    #[n(5)]
+    pub(crate) pins: Pins,
+    /// See [`Surroundings::repositories`].
+    #[n(6)]
+    pub(crate) repositories: Vec<String>,
+    /// See [`Surroundings::number`].
+    #[n(7)]
+    pub(crate) number: u64,
+}
+
+/// A file whose genesis and roster are proven.
+#[derive(Clone, Debug)]
+pub(crate) struct AdmissionFile {
+    pub(crate) record: AdmissionFileV1,
+    pub(crate) genesis: GenesisV1,
+    pub(crate) roster: RosterV1,
+}
+
+impl AdmissionFile {
+    /// Verifies the genesis and every change of the roster.
+    ///
+    /// # Errors
+    /// [`Failure`] with the first invalid part.
+    pub(crate) fn of(record: AdmissionFileV1) -> Result<AdmissionFile, Failure> {
+        let genesis = record
+            .genesis
+            .open::<GenesisV1>()
+            .map_err(|it| wrong(&it))?
+            .record()
+            .clone();
+        let mut chain = RosterChain::of_genesis(&genesis).map_err(|it| wrong(&it))?;
+        for text in &record.links {
+            let link = Receipt::parse(&text.0).map_err(|it| wrong(&it))?;
+            chain.add_link(&link).map_err(|it| wrong(&it))?;
+        }
+        Ok(AdmissionFile {
+            roster: chain.roster().clone(),
+            record,
+            genesis,
+        })
+    }
+
+    /// The bytes of the file.
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        self.record.to_canonical()
+    }
+
+    pub(crate) fn surroundings(&self) -> Surroundings<'_> {
+        let (record, admission) = (&self.record, &self.record.admission);
+        let port_of = |address: &Text| address.as_str().rsplit_once(':')?.1.parse().ok();
+        Surroundings {
+            genesis: &self.genesis,
+            addresses: record.addresses.clone(),
+            pins: record.pins.clone(),
+            repositories: &record.repositories,
+            plan: None,
+            number: record.number,
+            node_ports: [
+                port_of(&admission.peer_address).unwrap_or(port::NODE_PEERS),
+                port_of(&admission.address).unwrap_or(port::NODE_CLIENTS),
+            ],
+        }
+    }
+}
+
+fn wrong(fault: &dyn std::fmt::Display) -> Failure {
+    Failure::new(
+        ExitCode::Usage,
+        format!("the file of the admission is wrong: {fault}"),
+    )
+    .hint("have the operator repeat redlatch admit, and copy the file again")
+}

@@ -1,0 +1,253 @@
+//! The two files from which a party is installed: the bundle of a founding, and the file of an admission.
+
+use std::path::Path;
+
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::{file, world};
+use redlatch_terminal::output;
+use redlatch_types::limits::DAY_MS;
+use redlatch_types::records::{GenesisV1, fingerprint};
+use redlatch_types::{Canonical, Digest};
+
+use crate::found::admission::{AdmissionFile, AdmissionFileV1};
+use crate::found::bundle::Bundle;
+use crate::found::configs::{self, HostSettings, Surroundings};
+use crate::found::enrolment::Enrolment;
+use crate::found::init::certificates::self_signed;
+use crate::found::plan::Plan;
+use crate::found::{certificates, enrol, init};
+
+/// Name of the party's certificate in its folder.
+pub(super) const CERTIFICATE: &str = "tls/tls.pem";
+
+/// A file without secrets that tells a party about its organism.
+#[derive(Clone, Debug)]
+pub(crate) enum PublicFile {
+    Bundle(Box<Bundle>),
+    Admission(Box<AdmissionFile>),
+}
+
+impl PublicFile {
+    /// Reads either file.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the file.
+    pub(super) fn read(path: &Path) -> Result<PublicFile, Failure> {
+        Ok(
+            match AdmissionFileV1::from_canonical(&file::read_file(path)?) {
+                Ok(record) => PublicFile::Admission(Box::new(AdmissionFile::of(record)?)),
+                Err(_) => PublicFile::Bundle(Box::new(Bundle::read(path)?)),
+            },
+        )
+    }
+
+    /// Its name in the party's folder.
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            PublicFile::Bundle(_) => "bundle",
+            PublicFile::Admission(_) => "admission",
+        }
+    }
+
+    /// Who reads its fingerprint out.
+    pub(super) fn sender(&self) -> &'static str {
+        match self {
+            PublicFile::Bundle(_) => "the root's holder",
+            PublicFile::Admission(_) => "the operator",
+        }
+    }
+
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        match self {
+            PublicFile::Bundle(it) => it.envelope.to_canonical(),
+            PublicFile::Admission(it) => it.to_bytes(),
+        }
+    }
+
+    pub(crate) fn fingerprint(&self) -> String {
+        match self {
+            PublicFile::Bundle(it) => it.fingerprint(),
+            PublicFile::Admission(it) => fingerprint(&Digest::of(&it.to_bytes())),
+        }
+    }
+
+    pub(super) fn genesis(&self) -> &GenesisV1 {
+        match self {
+            PublicFile::Bundle(it) => &it.genesis,
+            PublicFile::Admission(it) => &it.genesis,
+        }
+    }
+
+    /// Checks that the file is for exactly this enrolment.
+    pub(super) fn check_party(&self, party: &Enrolment) -> Result<(), Failure> {
+        match self {
+            PublicFile::Bundle(it) => check_enrolled(party, &it.plan),
+            PublicFile::Admission(it) if it.record.admission.enrolment.0 == party.to_json() => {
+                Ok(())
+            }
+            PublicFile::Admission(it) => {
+                let (admitted, own) = (it.record.admission.fingerprint(), party.fingerprint());
+                let text = format!(
+                    "the file admits the party with the fingerprint {admitted}, but {} has {own}",
+                    party.party()
+                );
+                Err(Failure::new(ExitCode::Refused, text).hint("name the folder of the admitted party with --folder, or get this party's own file from the operator"))
+            }
+        }
+    }
+
+    /// Checks that the other parties would accept this party now.
+    pub(super) fn check_validity(&self, party: &Enrolment) -> Result<(), Failure> {
+        match self {
+            PublicFile::Bundle(it) => check_certificate(party, it),
+            PublicFile::Admission(it) if world::now_unix_ms() < it.record.admission.expires_at => {
+                Ok(())
+            }
+            PublicFile::Admission(it) => {
+                let text = format!(
+                    "the admission has ended at {}",
+                    output::time(it.record.admission.expires_at)
+                );
+                Err(Failure::new(ExitCode::Refused, text).hint("check the clock of this host; if it is right, ask the operator for redlatch admit --renew"))
+            }
+        }
+    }
+
+    /// All files of the party in `folder`, with their content. This file is the last one, so it exists only after a complete
+    /// installation. `issued` is a certificate that a company's authority has issued for an admitted party.
+    ///
+    /// # Errors
+    /// [`Failure`] if a setting or the certificate does not fit.
+    pub(crate) fn files(
+        &self,
+        party: &Enrolment,
+        folder: &Path,
+        host: &HostSettings,
+        issued: Option<&Path>,
+    ) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
+        let (mut files, around) = match self {
+            PublicFile::Bundle(it) => {
+                let mut files = vec![
+                    ("genesis.cbor", it.record.genesis.to_canonical()),
+                    ("tls/ca.pem", it.record.authority.0.clone()),
+                    (CERTIFICATE, certificate(it, party)?.to_vec()),
+                ];
+                files.extend(
+                    configs::builds(&it.plan, party.role).map(|it| ("builds.txt", it.into_bytes())),
+                );
+                (files, Surroundings::of_bundle(it)?)
+            }
+            PublicFile::Admission(it) => {
+                let files = vec![
+                    ("genesis.cbor", it.record.genesis.to_canonical()),
+                    ("tls/ca.pem", it.record.authority.0.clone()),
+                    (
+                        CERTIFICATE,
+                        admitted_certificate(it, party, folder, issued)?,
+                    ),
+                    ("tls/roster.cbor", it.roster.to_canonical()),
+                ];
+                (files, it.surroundings())
+            }
+        };
+        files.insert(
+            1,
+            (
+                "trust-policy.txt",
+                init::policy(self.genesis())?.to_string().into_bytes(),
+            ),
+        );
+        let configs = configs::print(party, &around, host)?.into_iter();
+        files.extend(configs.map(|(name, text)| (name, text.into_bytes())));
+        files.push((self.name(), self.to_bytes()));
+        Ok(files)
+    }
+}
+
+/// The certificate of an admitted party. It ends with the admission at the latest.
+fn admitted_certificate(
+    admitted: &AdmissionFile,
+    party: &Enrolment,
+    folder: &Path,
+    issued: Option<&Path>,
+) -> Result<Vec<u8>, Failure> {
+    let (organism, end) = (
+        admitted.genesis.organism_id(),
+        admitted.record.admission.expires_at,
+    );
+    let Some(path) = issued else {
+        let key = enrol::tls_key(&folder.join("tls/tls.key"))?;
+        // Clocks differ, and a certificate counts during its whole last second.
+        let validity = (
+            world::now_unix_ms().saturating_sub(DAY_MS),
+            end.saturating_sub(1_000),
+        );
+        return Ok(
+            self_signed(&certificates::identity(organism, party)?, &key, validity)?.into_bytes(),
+        );
+    };
+    let pem = file::read_file(path)?;
+    let leaf = certificates::check(&admitted.record.authority.0, organism, party, &pem)?;
+    if leaf.validity().expires_at_ms > end {
+        let text = format!(
+            "{} lasts longer than the admission, which ends at {}",
+            path.display(),
+            output::time(end)
+        );
+        return Err(Failure::new(ExitCode::Refused, text).hint("have it issued for fewer days"));
+    }
+    Ok(pem)
+}
+
+/// Checks that the organism was founded with exactly this enrolment.
+fn check_enrolled(party: &Enrolment, plan: &Plan) -> Result<(), Failure> {
+    let name = party.party();
+    let refuse = |text: String, hint: &str| Err(Failure::new(ExitCode::Refused, text).hint(hint));
+    match plan.parties.iter().find(|it| it.party() == name) {
+        Some(enrolled) if enrolled == party => Ok(()),
+        Some(_) => refuse(
+            format!(
+                "{}.enrol differs from what the root has signed for {name}",
+                party.name
+            ),
+            "restore the file that was sent to the root's holder, or have a new bundle signed with this one",
+        ),
+        None => refuse(
+            format!("the bundle is for other hosts: it does not name {name}"),
+            "get the bundle of this host's organism from the root's holder",
+        ),
+    }
+}
+
+/// The certificate of a party in the bundle, as PEM.
+fn certificate<'a>(bundle: &'a Bundle, party: &Enrolment) -> Result<&'a [u8], Failure> {
+    let name = party.party();
+    let mut all = bundle.record.certificates.iter();
+    let own = all.find(|it| it.party.as_str() == name);
+    own.map(|it| it.certificate.as_ref()).ok_or_else(|| {
+        let text = format!("the bundle has no certificate for {name}");
+        Failure::new(ExitCode::Refused, text).hint("ask the root's holder for a complete bundle")
+    })
+}
+
+/// Checks that the other parties would accept the certificate in the bundle now.
+fn check_certificate(party: &Enrolment, bundle: &Bundle) -> Result<(), Failure> {
+    let (authority, organism) = (&bundle.record.authority.0, bundle.genesis.organism_id());
+    let own = certificate(bundle, party)?;
+    let validity = certificates::check(authority, organism, party, own)?.validity();
+    let now = world::now_unix_ms();
+    let (what, at, hint) = if now >= validity.expires_at_ms {
+        let hint =
+            "check the clock of this host; if it is right, ask the root's holder for a new bundle";
+        ("expired at", validity.expires_at_ms, hint)
+    } else if now < validity.starts_at_ms {
+        let hint = "set the clock of this host, then repeat the command";
+        ("is not valid before", validity.starts_at_ms, hint)
+    } else {
+        return Ok(());
+    };
+    let (name, at) = (party.party(), output::time(at));
+    let text = format!("the certificate of {name} {what} {at}");
+    Err(Failure::new(ExitCode::Refused, text).hint(hint))
+}

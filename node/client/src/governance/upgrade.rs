@@ -1,0 +1,167 @@
+//! How far an upgrade is: the build of each party, what is in the way, and the next step.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use redlatch_journal::registry::SERVED_LEVEL;
+use redlatch_link::transport::{Link, status_text};
+use redlatch_link::world;
+use redlatch_proto::v1;
+use redlatch_proto::v1::verifier_client::VerifierClient;
+use redlatch_service::pins::meet;
+use redlatch_types::records::{PinnedParty, RosterNode};
+
+use crate::answer::{PartyBuild, Upgrade};
+use crate::client::Client;
+use crate::failure::Failure;
+
+/// Timeout for one party.
+const PARTY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Build id, highest feature level, and how the party differs from its pins. The error is why it does not answer.
+type Answer = Result<(String, u64, String), String>;
+
+impl Client {
+    /// Asks every node and verifier, the sentinel and the actuator what they run.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn check_upgrade(&self) -> Result<Upgrade, Failure> {
+        let client = &self.for_call().await?;
+        let (in_force, parties) = futures::join!(client.in_force(), builds(client));
+        Ok(judge(in_force?.feature_level, parties))
+    }
+}
+
+/// What each party runs, in the order in which they are upgraded.
+pub(super) async fn builds(client: &Client) -> Vec<PartyBuild> {
+    let roster = client.rosters().roster();
+    let nodes = roster
+        .nodes
+        .iter()
+        .map(async |it| party(format!("node/{}", it.name), ask_node(client, it).await));
+    let verifiers = roster.verifiers.iter().map(async |it| {
+        let name = it.verifier_id.as_str();
+        party(format!("verifier/{name}"), ask_verifier(client, name).await)
+    });
+    let (nodes, verifiers, actuator, sentinel) = futures::join!(
+        join_all(nodes),
+        join_all(verifiers),
+        ask_pinned(client, &roster.actuator, client.hold_line()),
+        ask_pinned(client, &roster.sentinel, client.sentinel()),
+    );
+    let pinned = [
+        party(format!("actuator/{}", roster.actuator.name), actuator),
+        party(format!("sentinel/{}", roster.sentinel.name), sentinel),
+    ];
+    nodes.into_iter().chain(verifiers).chain(pinned).collect()
+}
+
+fn party(party: String, answer: Answer) -> PartyBuild {
+    let (build_id, supported_level, note) = match answer {
+        Ok((build_id, level, note)) => (build_id, Some(level.into()), note),
+        Err(why) => (String::new(), None, format!("does not answer: {why}")),
+    };
+    PartyBuild {
+        party,
+        build_id,
+        supported_level,
+        note,
+    }
+}
+
+async fn ask_node(client: &Client, node: &RosterNode) -> Answer {
+    let nodes = client.node_of_roster(node).map_err(|it| it.text)?;
+    let status = nodes
+        .cluster(node.name.as_str(), PARTY_TIMEOUT)
+        .await
+        .map_err(|it| it.to_string())?;
+    Ok((status.build_id, status.supported_level, String::new()))
+}
+
+async fn ask_verifier(client: &Client, name: &str) -> Answer {
+    let link = client.verifier(name).map_err(|it| it.text)?;
+    let mut verifier = VerifierClient::with_interceptor(link.channel(), link.interceptor());
+    let answer = world::timeout(PARTY_TIMEOUT, verifier.last(v1::LastRequest {})).await;
+    match answer.map_err(|late| late.to_string())? {
+        Ok(answer) => Ok((
+            answer.get_ref().build_id.clone(),
+            answer.get_ref().supported_level,
+            String::new(),
+        )),
+        // The first release does not know this call.
+        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(Default::default()),
+        Err(status) => Err(status_text(&status)),
+    }
+}
+
+async fn ask_pinned(client: &Client, pins: &PinnedParty, link: Result<Link, Failure>) -> Answer {
+    let info = meet(&link.map_err(|it| it.text)?, None, PARTY_TIMEOUT).await?;
+    let difference = info.runs_as.check(pins, client.genesis.kind).err();
+    let note = difference.map(|it| format!("differs from its pins: {it}"));
+    Ok((
+        info.runs_as.build.to_string(),
+        info.supported_level,
+        note.unwrap_or_default(),
+    ))
+}
+
+/// The parties that answer, and cannot follow the journal at this level.
+pub(super) fn behind(parties: &[PartyBuild], level: u64) -> impl Iterator<Item = &PartyBuild> {
+    parties
+        .iter()
+        .filter(move |it| it.supported_level.is_some_and(|it| it.0 < level))
+}
+
+fn judge(feature_level: u64, parties: Vec<PartyBuild>) -> Upgrade {
+    let troubled: Vec<&PartyBuild> = parties.iter().filter(|it| !it.note.is_empty()).collect();
+    let old: Vec<&PartyBuild> = behind(&parties, SERVED_LEVEL).collect();
+    let next = match (troubled.first(), old.first()) {
+// A restart beside an outage could cost the majority.
+(Some(first), _) => format!("restart nothing else; run redlatch doctor on the host of {}", first.party),
+(None, Some(first)) if first.party.starts_with("node/") || first.party.starts_with("verifier/") => format!("install the new package on the host of {}, and restart its process", first.party),
+(None, Some(first)) => format!("have the root add the new build of {} with redlatch root draft; then install the new package on its host, and restart its process", first.party),
+(None, None) if feature_level < SERVED_LEVEL => "install the new package on every gate and client, which this command cannot ask; save a backup; then run redlatch raise-level, after which no party can go back".to_owned(),
+(None, None) => "nothing: every party supports the level of this tool, and it is in force".to_owned(),
+};
+    let troubles = troubled
+        .iter()
+        .map(|it| format!("{} {}", it.party, it.note));
+    let old = old
+        .iter()
+        .map(|it| format!("{} runs a build below level {SERVED_LEVEL}", it.party));
+    Upgrade {
+        feature_level: feature_level.into(),
+        supported_level: SERVED_LEVEL.into(),
+        obstacles: troubles.chain(old).collect(),
+        next,
+        parties,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn running(name: &str, level: u64) -> PartyBuild {
+        party(name.to_owned(), Ok(("ab".repeat(32), level, String::new())))
+    }
+
+    #[test]
+    fn names_one_step_after_the_other() {
+        let next = |level, parties| judge(level, parties).next;
+        let (new, old) = (SERVED_LEVEL, 0);
+        let silent = party("node/n3".to_owned(), Err("refused".to_owned()));
+        assert!(
+            next(8, vec![running("node/n1", old), silent])
+                .ends_with("doctor on the host of node/n3")
+        );
+        assert!(
+            next(8, vec![running("node/n1", new), running("node/n2", old)])
+                .contains("host of node/n2")
+        );
+        assert!(next(8, vec![running("sentinel/s", old)]).contains("root draft"));
+        assert!(next(8, vec![running("node/n1", new)]).contains("raise-level"));
+        assert!(next(new, vec![running("node/n1", new)]).starts_with("nothing"));
+    }
+}

@@ -1,0 +1,65 @@
+//! Hints about what ends soon or is not finished: grants, admissions and joinings.
+
+use redlatch_types::limits::DAY_MS;
+use redlatch_types::records::Seat;
+use redlatch_types::time::rfc3339;
+
+use crate::in_force::InForce;
+
+/// How long before the end of an admission the hint appears.
+const ADMISSION_WARNING_MS: u64 = 30 * DAY_MS;
+/// Most hints about grants, and most about admissions.
+const HINTS_MAX: usize = 10;
+const FILES: &str = "--dataset FILE --rollback-plan FILE";
+
+/// One sentence with a command for each thing to do, at state time `now`.
+pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
+    let running_out = rules
+        .grants
+        .iter()
+        .filter(|(it, committed)| it.is_running_out(*committed, now));
+    let renewals = running_out.map(|(it, committed)| {
+let (left, end) = (it.budget.saturating_sub(*committed), rfc3339(it.expires_at));
+format!("a grant of {} runs out: {left} actions are left, until {end}. Renew it: redlatch propose grant renew {} {FILES}", it.subject_id, it.id())
+});
+    let mut hints: Vec<String> = renewals.take(HINTS_MAX).collect();
+    let is_lowered = rules
+        .grants
+        .iter()
+        .any(|(it, _)| it.restorable_tier_optional.is_some());
+    if is_lowered && rules.grounds.is_empty() {
+        hints.push(format!(
+            "a reset has lowered grants. Restore them: redlatch propose grant restore {FILES}"
+        ));
+    }
+    hints.extend(admissions(rules, now).take(HINTS_MAX));
+    let learners = rules
+        .roster
+        .nodes
+        .iter()
+        .filter(|it| it.joining_optional.is_some() && it.seat == Seat::Learner);
+    hints.extend(learners.map(|it| format!("{0} becomes a voter once it runs and has caught up. If it never comes: redlatch node remove {0}", it.name)));
+    hints
+}
+
+fn admissions(rules: &InForce, now: u64) -> impl Iterator<Item = String> {
+    let subjects = rules
+        .subjects
+        .iter()
+        .filter(|it| it.revoked_at_optional.is_none());
+    let subjects = subjects.map(|it| (it.subject_id.as_str(), &it.admission_optional));
+    let nodes = rules
+        .roster
+        .nodes
+        .iter()
+        .map(|it| (it.name.as_str(), &it.admission_optional));
+    let verifiers = rules
+        .roster
+        .verifiers
+        .iter()
+        .map(|it| (it.verifier_id.as_str(), &it.admission_optional));
+    nodes.chain(verifiers).chain(subjects).filter_map(move |(name, admission)| {
+let end = admission.as_ref()?.expires_at;
+(end.saturating_sub(now) <= ADMISSION_WARNING_MS).then(|| format!("the admission of {name} ends at {}. Renew it: redlatch admit {name}.enrol --renew", rfc3339(end)))
+})
+}

@@ -1,0 +1,104 @@
+//! Puts admissions into effect: this node accepts the admitted keys, and its leader makes the steps
+//! of a joining that persons have decided.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use redlatch_journal::Authority;
+use redlatch_journal::decide::roster_after_step;
+use redlatch_link::world;
+use redlatch_raft::engine::Engine;
+use redlatch_raft::proposal_queues::Class;
+use redlatch_types::command::RawCommand;
+use redlatch_types::in_force::AdmittedV1;
+use redlatch_types::records::RosterV1;
+use redlatch_types::{AutonomyEpoch, Canonical, NodeId, RosterEpoch};
+
+use crate::context::NodeContext;
+
+/// How often the leader looks for a step.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Time limit for one step.
+const STEP_DEADLINE: Duration = Duration::from_secs(10);
+
+/// Every change of a subject raises the first epoch, and every change of a seat the second one.
+type Epochs = Option<(AutonomyEpoch, RosterEpoch)>;
+
+/// Passes the admissions of the applied state to the transport, unless they are those of `known`.
+pub(crate) fn learn<E: Engine>(context: &NodeContext<E>, known: Epochs) -> Epochs {
+    context.raft.read(|state| {
+        let governance = state.authority.governance.as_ref()?;
+        let epochs = Some((
+            governance.epoch.autonomy_epoch,
+            governance.roster.roster_epoch,
+        ));
+        if epochs == known {
+            return known;
+        }
+        // Revoked subjects may connect, so that each call can tell them why it is refused.
+        let admitted = governance.subjects.iter().filter_map(|(id, subject)| {
+            let admission = subject.admission_optional.as_ref()?;
+            Some((id, AdmittedV1::of(subject, admission, 0)))
+        });
+        let directory = context.credentials.directory();
+        directory.learn_subjects(admitted);
+        directory.learn_roster(&governance.roster);
+        if let Some(parties) = context.parties.get() {
+            parties.follow(&governance.roster);
+        }
+        epochs
+    })
+}
+
+/// Learns the admissions after each applied entry. Runs until the node stops.
+pub(crate) async fn follow<E: Engine>(context: Arc<NodeContext<E>>) {
+    let mut applied_positions = context.raft.watch_applied_position();
+    let mut known = learn(&context, None);
+    while applied_positions.changed().await.is_ok() {
+        known = learn(&context, known);
+    }
+}
+
+/// Promotes a joining node once it has caught up, and then removes the node that it replaces.
+pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
+    // The pending steps, and the size of the journal when this node first saw them.
+    let mut seen = (Vec::new(), 0);
+    loop {
+        world::sleep(POLL_INTERVAL).await;
+        let (steps, size) = context
+            .raft
+            .read(|state| (pending_steps(&state.authority), state.head().size));
+        if steps != seen.0 {
+            seen = (steps, size);
+        }
+        let Some((_, next)) = seen
+            .0
+            .iter()
+            .find(|(node, _)| context.raft.is_ready_with(*node))
+        else {
+            continue;
+        };
+        // Readers follow a roster only with the witnesses. They must know this one before the next.
+        let link = context.raft.witnessed();
+        if link.is_some_and(|head| head.size >= seen.1) {
+            let command = RawCommand::AdvanceRoster(Box::new(next.clone())).to_canonical();
+            let proposed = context
+                .raft
+                .propose(Class::Client, command, STEP_DEADLINE)
+                .await;
+            tracing::info!(roster = %next.roster_epoch, sent = proposed.is_ok(), "proposed a step of a joining");
+        }
+    }
+}
+
+/// The roster after the next step of each joining node. Empty while a stop would refuse the step.
+fn pending_steps(authority: &Authority) -> Vec<(NodeId, RosterV1)> {
+    let governance = authority.governance.as_ref();
+    let Some(governance) = governance.filter(|_| authority.grounds.is_empty()) else {
+        return Vec::new();
+    };
+    let nodes = governance.roster.nodes.iter().map(|it| it.node_id);
+    nodes
+        .filter_map(|id| Some((id, roster_after_step(governance, id)?)))
+        .collect()
+}

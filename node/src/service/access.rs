@@ -1,0 +1,70 @@
+//! Refuses the calls of revoked subjects.
+//!
+//! A revoked gate may still have to undo effects and to report outcomes. It keeps the calls that this
+//! work needs, and never the stream of the journal.
+
+use redlatch_journal::Authority;
+use redlatch_journal::authority::{EffectStage, TransactionStage};
+use redlatch_link::{PeerIdentity, Role};
+use redlatch_proto::answer::NoAnswer;
+use redlatch_types::SubjectId;
+use redlatch_types::records::ClientIdentityV1;
+use tonic::Status;
+
+/// Who may make a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Access {
+    /// No revoked subject.
+    Enrolled,
+    /// Also a revoked gate, while it has an effect or a rollback to finish.
+    Finishing,
+    /// Also a revoked gate, which finds out by these calls whether it has any.
+    AnyGate,
+}
+
+/// The subject that the caller's certificate names, if it is revoked.
+pub(super) fn revoked<'a>(
+    authority: &'a Authority,
+    caller: &PeerIdentity,
+) -> Option<&'a ClientIdentityV1> {
+    let subjects = &authority.governance.as_ref()?.subjects;
+    let subject = subjects.get(&caller.name.parse().ok()?)?;
+    (!caller.role.is_fixed() && subject.revoked_at_optional.is_some()).then_some(subject)
+}
+
+/// Refuses a revoked caller, unless `access` includes it.
+pub(super) fn check(
+    authority: &Authority,
+    caller: &PeerIdentity,
+    access: Access,
+) -> Result<(), Status> {
+    let Some(subject) = revoked(authority, caller) else {
+        return Ok(());
+    };
+    let is_allowed = caller.role == Role::Gate
+        && match access {
+            Access::Enrolled => false,
+            Access::Finishing => has_work(authority, &subject.subject_id),
+            Access::AnyGate => true,
+        };
+    match is_allowed {
+        true => Ok(()),
+        false => Err(NoAnswer::Denied.status(format!("{} is revoked", subject.subject_id))),
+    }
+}
+
+/// Whether this gate has a rollback that is not done, or an effect without an outcome.
+fn has_work(authority: &Authority, gate: &SubjectId) -> bool {
+    let mut rollbacks = authority.rollbacks.values();
+    let mut open = authority
+        .effects_in_world()
+        .filter_map(|(_, it)| match &it.stage {
+            TransactionStage::Committed(
+                marker,
+                EffectStage::Claimed(..) | EffectStage::Unknown,
+            ) => authority.intents.get(&marker.intent_digest),
+            _ => None,
+        });
+    rollbacks.any(|it| !it.is_done() && it.order.executor_subject_id == *gate)
+        || open.any(|it| it.intent.executor_subject_id_optional.as_ref() == Some(gate))
+}

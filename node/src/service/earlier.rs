@@ -1,0 +1,118 @@
+//! Tells persons how earlier intents for the same commit have ended. Otherwise an agent could ask
+//! them about a commit that verifiers or other persons have rejected.
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::authority::IntentStage;
+use redlatch_raft::engine::{Engine, StorageFault};
+use redlatch_types::event::Event;
+use redlatch_types::records::{AuthorityVariant, Text, VoteVerdict, WithdrawalV1};
+use redlatch_types::{Canonical, Digest, IntentDigest};
+use tonic::Status;
+
+use super::NodeContext;
+use crate::answer;
+
+/// Most intents of one commit that are read.
+const INTENTS_MAX: usize = 32;
+
+/// One line for each earlier intent without a decision, if persons have to decide this landing.
+pub(super) fn notes<E: Engine>(
+    context: &NodeContext<E>,
+    intent: &IntentDigest,
+) -> Result<Vec<String>, Status> {
+    let candidate = context.raft.read(|state| {
+        let live = state.authority.intents.get(intent)?;
+        let is_for_persons = live.intent.required_authority_variant == AuthorityVariant::Human;
+        let land = live.intent.payload.land()?;
+        (is_for_persons && live.stage == IntentStage::Frozen).then(|| land.candidate_digest())
+    });
+    let notes = candidate
+        .map(|it| of_candidate(context, it, intent))
+        .transpose();
+    Ok(notes
+        .map_err(|fault| answer::storage_status(&fault))?
+        .unwrap_or_default())
+}
+
+fn of_candidate<E: Engine>(
+    context: &NodeContext<E>,
+    candidate: Digest,
+    own: &IntentDigest,
+) -> Result<Vec<String>, StorageFault> {
+    let key = |byte| IndexKey::Candidate(candidate, IntentDigest(Digest([byte; 32]))).to_bytes();
+    let mut freezes = context
+        .raft
+        .find_between(&key(0), &key(0xff), INTENTS_MAX)?;
+    freezes.sort_unstable();
+    let mut notes = Vec::new();
+    if freezes.len() == INTENTS_MAX {
+        notes.push(format!(
+            "earlier: this commit has at least {INTENTS_MAX} intents, and only so many are listed"
+        ));
+    }
+    for position in freezes {
+        if let Some(Event::Frozen(digest, _, intent, _)) = event(context, Some(position))?
+            && digest != *own
+            && let Some(end) = end_of(context, digest)?
+        {
+            let (short, variant) = (&digest.to_string()[..12], intent.required_authority_variant);
+            notes.push(
+                Text::lossy(&format!(
+                    "earlier: intent {short} for this commit, to be decided by {variant}: {end}"
+                ))
+                .to_string(),
+            );
+        }
+    }
+    Ok(notes)
+}
+
+/// How an intent stands. `None` if it was decided, or if a change of the organism voided it unjudged.
+fn end_of<E: Engine>(
+    context: &NodeContext<E>,
+    intent: IntentDigest,
+) -> Result<Option<String>, StorageFault> {
+    let find = |key: IndexKey| context.raft.find(&key.to_bytes());
+    if find(IndexKey::Authorized(intent))?.is_some() {
+        return Ok(None);
+    }
+    // Only the leader of the ballot remembers votes that have led to no decision.
+    let votes = context
+        .progress
+        .of(&intent)
+        .map(|it| it.votes)
+        .unwrap_or_default();
+    let rejecting = votes
+        .iter()
+        .filter(|it| it.verdict == VoteVerdict::Reject.word());
+    let mut parts: Vec<String> = rejecting
+        .map(|it| format!("rejected by {}", it.verifier))
+        .collect();
+    match event(context, find(IndexKey::Ended(intent))?)? {
+        Some(Event::Declined(_, person, reason)) => {
+            parts.push(format!("declined by {person}: {reason}"))
+        }
+        Some(Event::Withdrawn(_, origin)) => {
+            let reason =
+                WithdrawalV1::from_canonical(&origin.payload.0).map(|it| it.reason.to_string());
+            parts.push(format!(
+                "withdrawn; its proposer wrote: {}",
+                reason.unwrap_or_default()
+            ));
+        }
+        Some(_) => {}
+        None => parts.push("not approved".to_owned()),
+    }
+    Ok((!parts.is_empty()).then(|| parts.join(", ")))
+}
+
+fn event<E: Engine>(
+    context: &NodeContext<E>,
+    position: Option<u64>,
+) -> Result<Option<Event>, StorageFault> {
+    let leaf = position
+        .map(|it| context.raft.leaf(it))
+        .transpose()?
+        .flatten();
+    Ok(leaf.and_then(|it| Event::from_canonical(&it).ok()))
+}

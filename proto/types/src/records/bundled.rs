@@ -1,0 +1,190 @@
+//! Payloads with which one decision of persons does the work of several. Each belongs to an existing
+//! class of actions, so the registry keeps its digest.
+
+use minicbor::{Decode, Encode};
+
+use super::action::{
+    ActionPayload, GrantPayload, KeyPayload, PromotionPayload, RosterPayload, SubjectPayload,
+};
+use super::admission::RepositoryV1;
+use super::base::Tier;
+use super::genesis::ClientIdentityV1;
+use super::human::HumanKeyV1;
+use crate::bytes::Digest;
+use crate::ids::{GrantId, SubjectId};
+
+/// Admits a new subject.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct AdmitPayload {
+    /// The subject.
+    #[n(0)]
+    pub subject: ClientIdentityV1,
+    /// Its approval keys, if it is a person.
+    #[n(1)]
+    pub human_keys: Vec<HumanKeyV1>,
+    /// Its first grant, which is at most A1.
+    #[n(2)]
+    pub grant_optional: Option<PromotionPayload>,
+}
+
+/// Adds a repository.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct RepositoryPayload {
+    /// The repository.
+    #[n(0)]
+    pub repository: RepositoryV1,
+    /// The new gate that protects it.
+    #[n(1)]
+    pub gate: ClientIdentityV1,
+    /// Enrolled subjects that may act on it from now on, ascending.
+    #[n(2)]
+    pub subjects: Vec<SubjectId>,
+}
+
+/// Renews a grant. Its tier, actions, risks and resources stay.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct RenewalPayload {
+    /// The grant.
+    #[n(0)]
+    pub grant_id: GrantId,
+    /// The subject that has it.
+    #[n(1)]
+    pub subject_id: SubjectId,
+    /// How many actions it may commit after the renewal.
+    #[n(2)]
+    pub budget: u64,
+    /// How many of them on one day.
+    #[n(3)]
+    pub daily_budget_optional: Option<u64>,
+    /// Its new end.
+    #[n(4)]
+    pub expires_at: u64,
+    /// Digest of the data that justifies the renewal.
+    #[n(5)]
+    pub dataset_digest: Digest,
+    /// Digest of the plan for taking it back.
+    #[n(6)]
+    pub rollback_digest: Digest,
+}
+
+/// Restores grants after a reset.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct RestorationPayload {
+    /// The grants, ascending by id.
+    #[n(0)]
+    pub grants: Vec<RestoredGrant>,
+    /// Digest of the data that justifies the restoration.
+    #[n(1)]
+    pub dataset_digest: Digest,
+    /// Digest of the plan for taking it back.
+    #[n(2)]
+    pub rollback_digest: Digest,
+}
+
+/// One grant of a restoration.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct RestoredGrant {
+    /// The grant.
+    #[n(0)]
+    pub grant_id: GrantId,
+    /// The subject that has it.
+    #[n(1)]
+    pub subject_id: SubjectId,
+    /// Its tier afterwards: at most the one before the reset.
+    #[n(2)]
+    pub tier: Tier,
+}
+
+impl ActionPayload {
+    /// The admission of a subject, if the action is one.
+    fn admit(&self) -> Option<&AdmitPayload> {
+        if let ActionPayload::SubjectChange(change) = self
+            && let SubjectPayload::Admit(admit) = &**change
+        {
+            return Some(admit);
+        }
+        None
+    }
+
+    /// The actions of other classes that this action contains. A RED, rule or exclusion that
+    /// covers one of them covers the whole.
+    pub fn parts(&self) -> Vec<ActionPayload> {
+        let Some(admit) = self.admit() else {
+            return Vec::new();
+        };
+        let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
+        let grants = admit
+            .grant_optional
+            .iter()
+            .cloned()
+            .map(GrantPayload::Promote);
+        let keys = keys.map(|it| ActionPayload::KeyChange(Box::new(it)));
+        keys.chain(grants.map(|it| ActionPayload::GrantChange(Box::new(it))))
+            .collect()
+    }
+
+    /// The subjects that get a grant or a voice by one of these payloads. They neither propose
+    /// nor approve it (M1-L7).
+    pub fn beneficiaries(&self) -> Vec<&SubjectId> {
+        if let Some(admit) = self.admit() {
+            let has_grant = admit.grant_optional.is_some();
+            let person = has_grant.then(|| admit.subject.person());
+            return person
+                .into_iter()
+                .chain([&admit.subject.subject_id])
+                .collect();
+        }
+        let ActionPayload::GrantChange(change) = self else {
+            return Vec::new();
+        };
+        match &**change {
+            GrantPayload::Renew(it) => vec![&it.subject_id],
+            GrantPayload::Restore(it) => it.grants.iter().map(|it| &it.subject_id).collect(),
+            GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => {
+                Vec::new()
+            }
+        }
+    }
+
+    /// Whether persons decide the action in every mode: it is one of these payloads, or it contains
+    /// an admission. Builds below [`crate::limits::ADMISSION_LEVEL`] cannot read it.
+    pub fn needs_persons(&self) -> bool {
+        match self {
+            ActionPayload::GrantChange(change) => {
+                matches!(**change, GrantPayload::Renew(_) | GrantPayload::Restore(_))
+            }
+            ActionPayload::SubjectChange(change) => match &**change {
+                SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => {
+                    it.admission_optional.is_some()
+                }
+                SubjectPayload::Admit(_) | SubjectPayload::AddRepository(_) => true,
+                SubjectPayload::Revoke(_) => false,
+            },
+            ActionPayload::RosterChange(change) => match &**change {
+                RosterPayload::Join(it) => {
+                    it.admission_optional.is_some() || it.joining_optional.is_some()
+                }
+                RosterPayload::Readmit(..) => true,
+                RosterPayload::Promote(_) | RosterPayload::Remove(_) => false,
+            },
+            ActionPayload::VerifierSetChange(seats) => {
+                seats.iter().any(|it| it.admission_optional.is_some())
+            }
+            ActionPayload::Land(_)
+            | ActionPayload::ReleasePromote(_)
+            | ActionPayload::ConstitutionAmend(_)
+            | ActionPayload::ModeActivate(_)
+            | ActionPayload::ResetFrozen(_)
+            | ActionPayload::BlockRatify(_)
+            | ActionPayload::BlockArchive(_)
+            | ActionPayload::KeyChange(_)
+            | ActionPayload::ExternalEffect(_)
+            | ActionPayload::ResolveEffect(_) => false,
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The hosts from which a verifier fetches added repositories, and how it logs in there.
+//!
+//! Persons name a repository's URL. The operator alone decides whether this verifier calls it.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use redlatch_link::file::{self, FileError};
+use redlatch_link::setup::SetupFailure;
+use redlatch_link::text;
+use serde::{Deserialize, Serialize};
+
+/// One entry of `[[evaluate.git.hosts]]`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct HostConfig {
+    /// The beginning of the paths or URLs, up to a `/` or `:`, such as `https://git.example.com/team/`.
+    pub prefix: String,
+    /// File with a token for HTTPS. It is read for each fetch.
+    pub token_file: PathBuf,
+    /// File with a private key for ssh.
+    pub ssh_key: PathBuf,
+}
+
+impl HostConfig {
+    /// Refuses a prefix that other hosts could match, and a secret that cannot be read.
+    pub(super) fn check(&self) -> Result<(), SetupFailure> {
+        let refuse = |what: String| SetupFailure::setting("evaluate.git.hosts", what);
+        let prefix = &self.prefix;
+        let has_host = match prefix.split_once("://") {
+            Some((_, rest)) => rest.contains('/'),
+            None => !["https:", "http:", "ssh:", "https:/", "http:/", "ssh:/"]
+                .contains(&prefix.as_str()),
+        };
+        if !has_host
+            || !prefix.ends_with(['/', ':'])
+            || prefix.starts_with('-')
+            || prefix.contains("::")
+        {
+            return Err(refuse(format!(
+                "{prefix:?} must name a host or folder, and end with /"
+            )));
+        }
+        let read = |path| file::read_private(path).map_err(|error| refuse(error.to_string()));
+        self.secrets().try_for_each(|path| read(path).map(drop))
+    }
+
+    /// Whether the URL is below the prefix. The rest must be a plain path, which cannot lead out again.
+    pub(in crate::evaluate) fn allows(&self, url: &str) -> bool {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
+        let rest = url.strip_prefix(&self.prefix);
+        rest.is_some_and(|it| {
+            it.chars().all(is_plain) && !it.contains("..") && !it.starts_with(['/', '-'])
+        })
+    }
+
+    /// The configured files with secrets.
+    pub fn secrets(&self) -> impl Iterator<Item = &Path> {
+        let files = [&self.token_file, &self.ssh_key].into_iter();
+        files
+            .map(PathBuf::as_path)
+            .filter(|it| !it.as_os_str().is_empty())
+    }
+
+    /// The variables with which git logs in. Other users could read an argument.
+    pub(super) fn variables(&self) -> Result<Vec<(&'static str, OsString)>, FileError> {
+        let mut variables = Vec::new();
+        if !self.token_file.as_os_str().is_empty() {
+            let token = file::read_private(&self.token_file)?;
+            let token = text::without_byte_order_mark(&token).trim_ascii();
+            let login = BASE64_STANDARD.encode([b"x-access-token:", token].concat());
+            variables.extend([
+                ("GIT_CONFIG_COUNT", "2".into()),
+                ("GIT_CONFIG_KEY_0", "http.extraHeader".into()),
+                (
+                    "GIT_CONFIG_VALUE_0",
+                    format!("Authorization: Basic {login}").into(),
+                ),
+                // A redirect would take the token to another host.
+                ("GIT_CONFIG_KEY_1", "http.followRedirects".into()),
+                ("GIT_CONFIG_VALUE_1", "false".into()),
+            ]);
+        }
+        if !self.ssh_key.as_os_str().is_empty() {
+            let ssh = "ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"";
+            variables.extend([
+                ("SSH_KEY", self.ssh_key.clone().into()),
+                ("GIT_SSH_COMMAND", ssh.into()),
+            ]);
+        }
+        Ok(variables)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_link::file::Access;
+
+    use super::*;
+
+    fn host(prefix: &str) -> HostConfig {
+        HostConfig {
+            prefix: prefix.to_owned(),
+            ..HostConfig::default()
+        }
+    }
+
+    #[test]
+    fn allows_only_plain_paths_below_the_prefix() {
+        let team = host("https://git.example/team/");
+        assert!(team.check().is_ok() && team.allows("https://git.example/team/web.git"));
+        for other in ["../other/web", "%2e%2e/web", "web?x", "/web", "-web"] {
+            assert!(
+                !team.allows(&format!("https://git.example/team/{other}")),
+                "{other}"
+            );
+        }
+        assert!(!team.allows("https://git.example/team-b/web"));
+        for wide in [
+            "",
+            "https://",
+            "https:",
+            "https://git.example",
+            "https://git.example:",
+            "ext::sh/",
+        ] {
+            assert!(host(wide).check().is_err(), "{wide}");
+        }
+    }
+
+    #[test]
+    fn sends_a_token_as_editors_save_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let token_file = folder.path().join("token");
+        file::create_file(
+            &token_file,
+            "\u{feff}secret\r\n".as_bytes(),
+            Access::Private,
+        )
+        .unwrap();
+        let variables = HostConfig {
+            token_file,
+            ..host("https://git.example/")
+        }
+        .variables()
+        .unwrap();
+        let header = format!(
+            "Authorization: Basic {}",
+            BASE64_STANDARD.encode("x-access-token:secret")
+        );
+        assert!(variables.contains(&("GIT_CONFIG_VALUE_0", header.into())));
+    }
+}

@@ -1,0 +1,256 @@
+//! Lets the evaluators that fetch candidates judge any number of repositories.
+//!
+//! ```text
+//!   [evaluate.git] ─▶ + [evaluate.repositories.NAME] ─▶ + the URL that persons added ─▶ clones and evaluator of NAME
+//! ```
+//!
+//! Each repository has clones of its own. Otherwise a candidate of one could pass for a candidate of another.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use futures::future::BoxFuture;
+use redlatch_link::setup::SetupFailure;
+use redlatch_types::records::{ActionClass, Text};
+use redlatch_types::{Digest, Name};
+use serde::{Deserialize, Serialize};
+
+use super::git::{GitConfig, Quarantine, Symlinks};
+use super::{Case, Evaluator, Report};
+
+/// One section `[evaluate.repositories.NAME]`: what differs from `[evaluate.git]` for this repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Exceptions {
+    /// Path or URL. Default: the one that persons have added, if `evaluate.git.hosts` allows it.
+    #[serde(deserialize_with = "redlatch_link::config::path_or_url")]
+    pub source: String,
+    /// Patterns of paths that may change.
+    pub allowed_paths: Option<Vec<String>>,
+    /// Patterns of paths that may not change.
+    pub forbidden_paths: Option<Vec<String>>,
+    /// Which symbolic links may be added or changed.
+    pub symlinks: Option<Symlinks>,
+    /// Largest changed file, in bytes.
+    pub file_bytes_max: Option<u64>,
+    /// Largest sum of all changed files, in bytes.
+    pub changed_bytes_max: Option<u64>,
+    /// Most changed paths.
+    pub changed_files_max: Option<u64>,
+    /// Most commits between the old and the new head.
+    pub commits_max: Option<u64>,
+}
+
+impl Exceptions {
+    /// The settings of the repository `name`. Its source is `url`, unless these exceptions have one.
+    pub(super) fn applied(&self, defaults: &GitConfig, name: &str, url: &str) -> GitConfig {
+        let (own, defaults) = (self.clone(), defaults.clone());
+        GitConfig {
+            repository: name.to_owned(),
+            source: if own.source.is_empty() {
+                url.to_owned()
+            } else {
+                own.source
+            },
+            allowed_paths: own.allowed_paths.unwrap_or(defaults.allowed_paths),
+            forbidden_paths: own.forbidden_paths.unwrap_or(defaults.forbidden_paths),
+            symlinks: own.symlinks.unwrap_or(defaults.symlinks),
+            file_bytes_max: own.file_bytes_max.unwrap_or(defaults.file_bytes_max),
+            changed_bytes_max: own.changed_bytes_max.unwrap_or(defaults.changed_bytes_max),
+            changed_files_max: own.changed_files_max.unwrap_or(defaults.changed_files_max),
+            commits_max: own.commits_max.unwrap_or(defaults.commits_max),
+            ..defaults
+        }
+    }
+}
+
+/// The settings and the clones of one repository.
+#[derive(Clone)]
+pub(super) struct Repository {
+    pub(super) git: Arc<GitConfig>,
+    pub(super) quarantine: Arc<Quarantine>,
+}
+
+/// All repositories of a verifier.
+pub(super) struct Repositories {
+    /// The one that `[evaluate.git]` names.
+    pub(super) first: Repository,
+    defaults: GitConfig,
+    exceptions: BTreeMap<String, Exceptions>,
+    data: PathBuf,
+    opened: Mutex<BTreeMap<Name, Repository>>,
+}
+
+impl Repositories {
+    /// Creates no clone yet.
+    pub(super) fn new(
+        defaults: &GitConfig,
+        exceptions: &BTreeMap<String, Exceptions>,
+        data: PathBuf,
+    ) -> Repositories {
+        let own = exceptions
+            .get(&defaults.repository)
+            .cloned()
+            .unwrap_or_default();
+        let git = own.applied(defaults, &defaults.repository, &defaults.source);
+        Repositories {
+            first: Repository {
+                quarantine: git.quarantine(&data),
+                git: Arc::new(git),
+            },
+            defaults: defaults.clone(),
+            exceptions: exceptions.clone(),
+            data,
+            opened: Mutex::default(),
+        }
+    }
+
+    /// A repository other than the first one. `url` is where persons have said that it is.
+    fn open(&self, name: &Name, url: Option<&Text>) -> Result<Repository, String> {
+        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(repository) = opened.get(name) {
+            return Ok(repository.clone());
+        }
+        let exceptions = self
+            .exceptions
+            .get(name.as_str())
+            .cloned()
+            .unwrap_or_default();
+        let url = url.map_or("", Text::as_str);
+        if exceptions.source.is_empty() && !self.defaults.hosts.iter().any(|it| it.allows(url)) {
+            let why = match url {
+                "" => String::new(),
+                url => format!(": `evaluate.git.hosts` does not allow {url}"),
+            };
+            return Err(format!(
+                "this verifier does not judge the repository {name}{why}"
+            ));
+        }
+        let git = exceptions.applied(&self.defaults, name.as_str(), url);
+        let folder = Digest::of(name.as_str().as_bytes()).to_string();
+        let quarantine = git.quarantine(&self.data.join("repositories").join(folder));
+        let repository = Repository {
+            git: Arc::new(git),
+            quarantine,
+        };
+        opened.insert(name.clone(), repository.clone());
+        Ok(repository)
+    }
+}
+
+/// Creates an evaluator for one repository.
+pub(super) type Create =
+    Box<dyn Fn(&Repository) -> Result<Arc<dyn Evaluator>, SetupFailure> + Send + Sync>;
+
+/// One evaluator, with an instance for each repository.
+pub(super) struct PerRepository {
+    first: Arc<dyn Evaluator>,
+    repositories: Arc<Repositories>,
+    create: Create,
+    created: Mutex<BTreeMap<Name, Arc<dyn Evaluator>>>,
+}
+
+impl PerRepository {
+    /// Creates the instance of the first repository, which checks the settings.
+    pub(super) fn new(
+        repositories: &Arc<Repositories>,
+        create: Create,
+    ) -> Result<PerRepository, SetupFailure> {
+        Ok(PerRepository {
+            first: create(&repositories.first)?,
+            repositories: Arc::clone(repositories),
+            create,
+            created: Mutex::default(),
+        })
+    }
+
+    fn instance(&self, case: &Case) -> Result<Arc<dyn Evaluator>, String> {
+        let first = self.repositories.first.git.repository.as_str();
+        let name = case
+            .intent()
+            .payload
+            .land()
+            .map(|it| &it.resource.repository);
+        // Settings without a name have one source for every landing.
+        let Some(name) = name.filter(|it| it.as_str() != first && !first.is_empty()) else {
+            return Ok(Arc::clone(&self.first));
+        };
+        let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(instance) = created.get(name) {
+            return Ok(Arc::clone(instance));
+        }
+        let repository = self.repositories.open(name, case.repository_url.as_ref())?;
+        let instance = (self.create)(&repository).map_err(|error| error.to_string())?;
+        created.insert(name.clone(), Arc::clone(&instance));
+        Ok(instance)
+    }
+}
+
+impl Evaluator for PerRepository {
+    fn name(&self) -> Name {
+        self.first.name()
+    }
+
+    fn remarks(&self) -> Vec<String> {
+        self.first.remarks()
+    }
+
+    fn judges(&self, class: ActionClass) -> bool {
+        self.first.judges(class)
+    }
+
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+        Box::pin(async move {
+            match self.instance(case) {
+                Ok(instance) => instance.evaluate(case).await,
+                Err(reason) => Ok(Report::against(reason)),
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::evaluate::git::HostConfig;
+
+    #[test]
+    fn fetches_an_added_repository_only_from_an_allowed_host_and_applies_its_exceptions() {
+        let host = HostConfig {
+            prefix: "/srv/git/".to_owned(),
+            ..HostConfig::default()
+        };
+        let defaults = GitConfig {
+            hosts: vec![host],
+            ..GitConfig::default()
+        };
+        let exceptions = Exceptions {
+            commits_max: Some(3),
+            ..Exceptions::default()
+        };
+        let all = Repositories::new(
+            &defaults,
+            &[("web".to_owned(), exceptions)].into(),
+            "data".into(),
+        );
+        let open = |name: &str, url| {
+            all.open(&name.parse().unwrap(), Some(&Text::lossy(url)))
+                .map(|it| it.git)
+        };
+        assert!(
+            open("web", "/etc/web.git")
+                .unwrap_err()
+                .contains("does not allow /etc/web.git")
+        );
+        let (web, shop) = (
+            open("web", "/srv/git/web.git").unwrap(),
+            open("shop", "/srv/git/shop.git").unwrap(),
+        );
+        assert_eq!(
+            (web.commits_max, shop.commits_max),
+            (3, defaults.commits_max)
+        );
+        assert_eq!(shop.source, "/srv/git/shop.git");
+    }
+}

@@ -1,0 +1,194 @@
+//! Checks admissions, added repositories, renewals and restorations. Each part passes the checks that
+//! it would pass as an action of its own.
+
+use redlatch_types::event::Event;
+use redlatch_types::limits::{
+    ADMISSION_TTL_MS_MAX, ENROLMENT_BYTES_MAX, REPOSITORIES_MAX, SCOPES_MAX,
+};
+use redlatch_types::records::{
+    ActionPayload, ActorKind, AdmissionV1, AdmitPayload, ClientIdentityV1, ORGANISM_REALM,
+    RenewalPayload, RepositoryPayload, RestorationPayload, RosterNode, RosterPayload,
+    SubjectPayload,
+};
+use redlatch_types::{Digest, GrantId, PublicKey, Refusal, SubjectId};
+
+use super::require;
+use crate::authority::{Authority, Governance, Grant};
+use crate::planted::Bug;
+
+/// Refuses an admission that has ended, or whose public file names another party or other keys.
+pub(super) fn check_admissions(
+    state: &Authority,
+    governance: &Governance,
+    payload: &ActionPayload,
+) -> Result<(), Refusal> {
+    let now = state.clock.state_time;
+    let holds = |admission: Option<&AdmissionV1>, role: &str, name: &str, keys: &[PublicKey]| {
+        admission.is_none_or(|it| {
+            (1..=ADMISSION_TTL_MS_MAX).contains(&it.expires_at.saturating_sub(now))
+                && it.enrolment.0.len() <= ENROLMENT_BYTES_MAX
+                && (it.describes(role, name, keys) || Bug::FingerprintUnchecked.planted())
+        })
+    };
+    let node_holds = |it: &RosterNode, admission| {
+        holds(
+            admission,
+            "node",
+            it.name.as_str(),
+            &[it.log_key, it.cosigner_key, it.record_key],
+        )
+    };
+    let is_sound = if let Some(it) = subject_of(payload) {
+        let role = match it.actor_kind == ActorKind::Human {
+            true => "person",
+            false => it.actor_kind.word(),
+        };
+        holds(
+            it.admission_optional.as_deref(),
+            role,
+            it.subject_id.as_str(),
+            &[it.public_key],
+        )
+    } else if let ActionPayload::RosterChange(change) = payload {
+        match &**change {
+            RosterPayload::Join(it) => node_holds(it, it.admission_optional.as_deref()),
+            RosterPayload::Readmit(id, admission) => {
+                let node = governance.roster.node(*id);
+                node.is_some_and(|it| node_holds(it, Some(admission)))
+            }
+            RosterPayload::Promote(_) | RosterPayload::Remove(_) => true,
+        }
+    } else if let ActionPayload::VerifierSetChange(seats) = payload {
+        let mut changed = seats
+            .iter()
+            .filter(|it| !governance.roster.verifiers.contains(it));
+        changed.all(|it| {
+            let keys = [it.vote_key, it.witness_key];
+            holds(
+                it.admission_optional.as_deref(),
+                "verifier",
+                it.verifier_id.as_str(),
+                &keys,
+            )
+        })
+    } else {
+        true
+    };
+    is_sound.then_some(()).ok_or(Refusal::KernelFloor)
+}
+
+/// The record of a subject that the action puts into force.
+fn subject_of(payload: &ActionPayload) -> Option<&ClientIdentityV1> {
+    let ActionPayload::SubjectChange(change) = payload else {
+        return None;
+    };
+    match &**change {
+        SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => Some(it),
+        SubjectPayload::Admit(it) => Some(&it.subject),
+        SubjectPayload::AddRepository(it) => Some(&it.gate),
+        SubjectPayload::Revoke(_) => None,
+    }
+}
+
+/// Whether every key and the grant are for the admitted subject, and the grant is a first one.
+pub(super) fn is_for_one_subject(admit: &AdmitPayload) -> bool {
+    let id = &admit.subject.subject_id;
+    let mut grants = admit.grant_optional.iter();
+    admit.human_keys.len() <= SCOPES_MAX
+        && admit.human_keys.iter().all(|key| key.subject_id == *id)
+        && grants.all(|it| it.grant.subject_id == *id && it.replaces_optional.is_none())
+}
+
+/// Whether the repository is new, its gate is one of this repository, and each subject can get it.
+pub(super) fn repository_can_be_added(governance: &Governance, added: &RepositoryPayload) -> bool {
+    let name = &added.repository.name;
+    let can_get_it = |id| {
+        let subject = governance.enrolled(id);
+        subject.is_some_and(|it| it.scopes.len() < SCOPES_MAX && !it.scopes.contains(name))
+    };
+    name.as_str() != ORGANISM_REALM
+        && !added.repository.url.as_str().is_empty()
+        && !governance.repositories.contains_key(name)
+        && governance.repositories.len() < REPOSITORIES_MAX
+        && added.gate.actor_kind == ActorKind::Gate
+        && added.gate.scopes == [name.clone()]
+        && added.subjects.windows(2).all(|it| it[0] < it[1])
+        && added.subjects.iter().all(can_get_it)
+}
+
+/// The events that add a repository to the scopes of its subjects.
+pub(super) fn scope_events(
+    governance: &Governance,
+    added: &RepositoryPayload,
+    now: u64,
+) -> Vec<Event> {
+    let subjects = added
+        .subjects
+        .iter()
+        .filter_map(|id| governance.enrolled(id));
+    let widened = |subject: &ClientIdentityV1| {
+        let mut subject = ClientIdentityV1 {
+            created_at: now,
+            ..subject.clone()
+        };
+        subject.scopes.push(added.repository.name.clone());
+        subject.scopes.sort();
+        Event::SubjectChanged(Box::new(subject))
+    };
+    subjects.map(widened).collect()
+}
+
+/// Checks a renewal. Like a promotion it needs data and a way back (M1-I11).
+pub(super) fn check_renewal(
+    state: &Authority,
+    governance: &Governance,
+    proposer: &ClientIdentityV1,
+    renewal: &RenewalPayload,
+) -> Result<(), Refusal> {
+    let stored = grant_of_another(governance, proposer, &renewal.grant_id, &renewal.subject_id)?;
+    let is_valid = renewal.budget > 0
+        && stored.committed.checked_add(renewal.budget).is_some()
+        && renewal.daily_budget_optional != Some(0)
+        && renewal.expires_at > state.clock.state_time
+        && ![renewal.dataset_digest, renewal.rollback_digest].contains(&Digest::ZERO);
+    is_valid.then_some(()).ok_or(Refusal::KernelFloor)
+}
+
+/// Checks a restoration. No grant rises above the tier from which a reset has lowered it.
+pub(super) fn check_restoration(
+    governance: &Governance,
+    proposer: &ClientIdentityV1,
+    restoration: &RestorationPayload,
+) -> Result<(), Refusal> {
+    let grants = &restoration.grants;
+    for it in grants {
+        let grant = &grant_of_another(governance, proposer, &it.grant_id, &it.subject_id)?.grant;
+        let was_as_high =
+            grant.max_tier < it.tier && Some(it.tier) <= grant.restorable_tier_optional;
+        require(was_as_high, Refusal::KernelFloor, Bug::RestoredTooHigh)?;
+    }
+    let is_valid = !grants.is_empty()
+        && grants.windows(2).all(|it| it[0].grant_id < it[1].grant_id)
+        && ![restoration.dataset_digest, restoration.rollback_digest].contains(&Digest::ZERO);
+    is_valid.then_some(()).ok_or(Refusal::KernelFloor)
+}
+
+/// The grant, if it belongs to the named subject, and that is not the proposer's person (M1-L7).
+fn grant_of_another<'a>(
+    governance: &'a Governance,
+    proposer: &ClientIdentityV1,
+    id: &GrantId,
+    subject: &SubjectId,
+) -> Result<&'a Grant, Refusal> {
+    let stored = governance.grants.get(id);
+    let stored = stored
+        .filter(|it| it.grant.subject_id == *subject)
+        .ok_or(Refusal::WrongState)?;
+    let holder = governance.enrolled(subject).ok_or(Refusal::Unauthorized)?;
+    require(
+        holder.person() != proposer.person(),
+        Refusal::SelfAuthorization,
+        Bug::PromotesItself,
+    )?;
+    Ok(stored)
+}

@@ -1,0 +1,45 @@
+//! The steps of a node's joining. Persons decide them at once, and the leader makes each one when
+//! the nodes are ready for it.
+//!
+//! ```text
+//!   Join, activated ─▶ learner ─AdvanceRoster─▶ voter ─AdvanceRoster─▶ the replaced node has left
+//! ```
+//!
+//! Each step changes one node, so majorities overlap. A step voids no intent.
+
+use redlatch_types::event::{Accepted, Event};
+use redlatch_types::records::{RosterPayload, RosterV1, Seat};
+use redlatch_types::{NodeId, Refusal};
+
+use super::fence::{Target, fence};
+use super::{Decision, governance, require, roster};
+use crate::authority::{Authority, Governance};
+use crate::planted::Bug;
+
+/// Puts `next` into force, if it is the roster after a decided step.
+pub(super) fn advance(state: &Authority, next: &RosterV1) -> Decision {
+    let governance = governance(state)?;
+    let accepted = Accepted::RosterAdvanced(next.roster_epoch);
+    if *next == governance.roster {
+        return Ok((Vec::new(), accepted));
+    }
+    fence(state, Target::Organism)?;
+    let mut nodes = governance.roster.nodes.iter();
+    let is_decided =
+        nodes.any(|it| roster_after_step(governance, it.node_id).as_ref() == Some(next));
+    require(is_decided, Refusal::WrongState, Bug::UndecidedRosterStep)?;
+    Ok((vec![Event::RosterChanged(Box::new(next.clone()))], accepted))
+}
+
+/// The roster after the next step of this node's joining. `None` if no step is left or possible.
+pub fn roster_after_step(governance: &Governance, id: NodeId) -> Option<RosterV1> {
+    let node = governance.roster.node(id)?;
+    let joining = node.joining_optional?;
+    if node.seat == Seat::Learner {
+        return roster::after(governance, &RosterPayload::Promote(id));
+    }
+    roster::after(
+        governance,
+        &RosterPayload::Remove(joining.replaces_optional?),
+    )
+}

@@ -1,0 +1,393 @@
+//! The founded organism lives through docs/operate/second-month.md while its agent lands commits. It ends with a backup
+//! and a recovery.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::*;
+
+/// The hosts that join.
+pub(super) const HOSTS: [&str; 2] = ["n4", "v5"];
+const FILES: &str = "--dataset drills.txt --rollback-plan back.txt";
+const WEB: &str = "/srv/git/web.git";
+const WEB_GATE: &str = "/etc/redlatch/gate-web";
+
+/// Ends the agent's landings, also if the test fails.
+struct Stop<'a>(&'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Story {
+    pub(super) fn live_through_the_second_month(&mut self, page: &Page<'_>) {
+        let people = [("sam", Link::People)];
+        for (name, link) in HOSTS.map(|it| (it, Link::Host)).into_iter().chain(people) {
+            self.machines.insert(name, self.network.machine(name, link));
+        }
+        self.decide(page, &format!("redlatch propose grant restore {FILES}"));
+        // The load has machines of its own, because the story changes those of the others.
+        let [robin, ci] = ["robin", "ci"].map(|it| self.machines.remove(it).expect("a machine"));
+        let is_over = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            let stop = Stop(&is_over);
+            let load = scope.spawn(|| {
+                let numbers = (0..).take_while(|_| !is_over.load(Ordering::Relaxed));
+                numbers
+                    .map(|it| land_quietly(&robin, &ci, &format!("load-{it}")))
+                    .count()
+            });
+            self.decide(
+                page,
+                &format!(
+                    "redlatch propose grant renew robin --budget 2000 --daily-budget 500 {FILES}"
+                ),
+            );
+            self.add_agent(page, &ci);
+            self.add_person(page);
+            self.add_repository(page, &robin, &ci);
+            self.replace_node(page);
+            drop(stop);
+            assert!(load.join().expect("every commit lands") > 0);
+        });
+        self.replace_verifier(page);
+        land_quietly(&robin, &ci, "with-v5");
+        self.renew_and_revoke(page);
+        self.assert_typed("docs/operate/second-month.md");
+        self.recover(page);
+        land_quietly(&robin, &ci, "recovered");
+    }
+
+    /// Olga proposes a change, and Anna approves it. Returns when it is in force.
+    #[track_caller]
+    fn decide(&self, page: &Page<'_>, command: &str) {
+        self.types("olga", command);
+        self.anna_approves(page);
+        let intent = self.approved.borrow().last().cloned().expect("approved");
+        eventually(command, STEP_TIMEOUT, || {
+            (self.ask(&format!("intent show {intent}"))["state"] == "in_force").then_some(())
+        });
+    }
+
+    /// Enrols a party, and sends its file to Olga. Returns its fingerprint.
+    fn enrol_newcomer(&self, machine: &str, command: &str, file: &Path) -> String {
+        let shown = self.types(machine, command);
+        self.send(
+            file,
+            "olga",
+            file.file_name().and_then(|it| it.to_str()).expect("a name"),
+        );
+        fingerprint(&shown).to_owned()
+    }
+
+    /// Olga admits a party whose fingerprint Anna sees, and sends the file back. Returns the option for `install`.
+    #[track_caller]
+    fn admit(
+        &self,
+        page: &Page<'_>,
+        (name, machine): (&str, &str),
+        options: &str,
+        seen: &str,
+    ) -> String {
+        let command = format!("redlatch admit {name}.enrol {options}");
+        let mut admit = self.machines["olga"].start(
+            &command,
+            &format!("admit-{}.log", self.approved.borrow().len()),
+        );
+        self.anna_approves_if(page, seen);
+        assert_eq!(
+            admit.wait("the admission ends").code(),
+            Some(0),
+            "{}",
+            admit.output()
+        );
+        self.remember("olga", &command, &admit.output());
+        let file = format!("{name}.admission");
+        self.send(&self.machines["olga"].home().join(&file), machine, &file);
+        fingerprint_option(&admit.output())
+    }
+
+    fn own_file(&self, name: &str) -> PathBuf {
+        self.machines[name]
+            .home()
+            .join(format!("redlatch/{name}.enrol"))
+    }
+
+    fn add_agent(&self, page: &Page<'_>, ci: &Machine) {
+        let seen = self.enrol_newcomer(
+            "sam",
+            "redlatch enrol agent sam --folder ~/redlatch",
+            &self.own_file("sam"),
+        );
+        let fingerprint = self.admit(page, ("sam", "sam"), "", &seen);
+        self.answers(
+            "sam",
+            "redlatch install sam.admission --folder ~/redlatch",
+            &fingerprint,
+        );
+        let sam = &self.machines["sam"];
+        attest(sam, ci, &commit(sam, "first"), "");
+        let land = LAND.replace("heads/main", "heads/sam");
+        sam.run(&land).assert_exit(3, &["--ask"]);
+        self.land_by_persons(page, sam, &land.replace(" land ", " land --ask "));
+    }
+
+    fn land_by_persons(&self, page: &Page<'_>, agent: &Machine, command: &str) -> String {
+        let mut landing = agent.start(command, "ask.log");
+        let intent = eventually("the verifiers advise", STEP_TIMEOUT, || {
+            let output = landing.output();
+            let intent = output.split("frozen          intent ").nth(1)?.get(..64)?;
+            let report = self.ask(&format!("intent show {intent}"));
+            let advice = report["advice"].as_array()?.iter();
+            (advice.filter(|it| it["verdict"] == "APPROVE").count() == 4).then(|| intent.to_owned())
+        });
+        page.open(&format!("{CONSOLE}/intents/{intent}"));
+        page.evaluate("document.querySelector('#read-elsewhere')?.click() ?? null");
+        page.click("#approve");
+        assert_eq!(
+            landing.wait("the commit lands").code(),
+            Some(0),
+            "{}",
+            landing.output()
+        );
+        self.approved.borrow_mut().push(intent);
+        self.typed.borrow_mut().add(command, String::new());
+        landing.output()
+    }
+
+    /// Cleo joins, and can stop her own kind of work at once: the sentinel has stored her admission.
+    fn add_person(&self, page: &Page<'_>) {
+        let seen = self.enrol_newcomer(
+            "cleo",
+            "redlatch enrol person cleo --folder ~/redlatch",
+            &self.own_file("cleo"),
+        );
+        let fingerprint = self.admit(
+            page,
+            ("cleo", "cleo"),
+            "passkeys/cleo-laptop.key passkeys/cleo-phone.key",
+            &seen,
+        );
+        self.answers(
+            "cleo",
+            "redlatch install cleo.admission --folder ~/redlatch",
+            &fingerprint,
+        );
+        eventually("the sentinel knows Cleo", STEP_TIMEOUT, || {
+            let shown = self.machines["cleo"].run("redlatch -o json red show");
+            shown.json()["outbox"]["open"].is_array().then_some(())
+        });
+    }
+
+    fn add_repository(&self, page: &Page<'_>, robin: &Machine, ci: &Machine) {
+        self.machines[GIT].done(&format!("git init -q --bare --template= {WEB}"));
+        let file = self.machines[GIT]
+            .settings()
+            .join("gate-web/web-gate.enrol");
+        let seen = self.enrol_newcomer(
+            GIT,
+            &format!("redlatch enrol gate web-gate --folder {WEB_GATE}"),
+            &file,
+        );
+        let fingerprint = self.admit(
+            page,
+            ("web-gate", GIT),
+            &format!("--repository web={WEB} --for robin --for ci"),
+            &seen,
+        );
+        let install = format!(
+            "redlatch install web-gate.admission --folder {WEB_GATE} --data /var/lib/redlatch-gate/web --repo {WEB}"
+        );
+        self.answers(GIT, &install, &fingerprint);
+        let who = "-c user.name=robin -c user.email=robin@example.com";
+        let head = robin.done(&format!("git init -q -b main web && cd web && printf 'test:\\n' > Makefile && git add . && git {who} commit -q -m first && git rev-parse HEAD"));
+        attest(robin, ci, &head, "web");
+        let land = format!(
+            "redlatch land --ask --repo ssh://git.example.com{WEB} --ref main --source web --commit HEAD --evidence web.receipt"
+        );
+        let shown = self.land_by_persons(page, robin, &land);
+        assert!(shown.contains("refs/heads/main of web"), "{shown}");
+    }
+
+    fn start_host(&mut self, role: &str, name: &'static str) {
+        let line = format!("redlatch-{role} --config /etc/redlatch/{role}.toml");
+        self.running
+            .insert(name, self.machines[name].start(&line, "service.log"));
+    }
+
+    /// Enrols, admits and starts a host in the place of one that has died.
+    fn replace(
+        &mut self,
+        page: &Page<'_>,
+        role: &str,
+        [old, new]: [&'static str; 2],
+        options: &str,
+    ) {
+        self.running.remove(old);
+        let enrol = format!("redlatch enrol {role} {new} --address {new}.example.com --domain b");
+        let seen = self.enrol_newcomer(
+            new,
+            &enrol,
+            &self.machines[new].settings().join(format!("{new}.enrol")),
+        );
+        let fingerprint = self.admit(page, (new, new), &format!("--replaces {old}"), &seen);
+        self.answers(
+            new,
+            &format!("redlatch install {new}.admission {options}"),
+            &fingerprint,
+        );
+        self.start_host(role, new);
+    }
+
+    fn replace_node(&mut self, page: &Page<'_>) {
+        self.replace(page, "node", ["n2", "n4"], "");
+        eventually("n4 has taken the place of n2", STEP_TIMEOUT, || {
+            let status = self.ask("status");
+            let voters = status["nodes"]
+                .as_array()?
+                .iter()
+                .map(|it| json!([it["name"], it["standing"]]));
+            let expected = ["n1", "n3", "n4"].map(|it| json!([it, "voter"]));
+            voters.eq(expected).then_some(())
+        });
+        for host in ["n1", "v1", "sentinel"] {
+            let peers =
+                self.machines[host].run("redlatch -o json doctor").json()["peers"].to_string();
+            assert!(
+                peers.contains("node/n4") && !peers.contains("node/n2"),
+                "{host}: {peers}"
+            );
+        }
+    }
+
+    fn replace_verifier(&mut self, page: &Page<'_>) {
+        self.replace(
+            page,
+            "verifier",
+            ["v2", "v5"],
+            &format!("--repository demo={BARE}"),
+        );
+        self.await_quorum_key();
+        self.machines["olga"].done("redlatch upgrade check");
+    }
+
+    /// Waits for a key of the verifiers. Meanwhile, starts each one again that ends, as its unit does.
+    fn await_quorum_key(&mut self) {
+        eventually("the verifiers have a key", STEP_TIMEOUT, || {
+            for name in ["v1", "v3", "v4", "v5"] {
+                if self
+                    .running
+                    .get_mut(name)
+                    .and_then(Process::ended)
+                    .is_some()
+                {
+                    self.start_host("verifier", name);
+                }
+            }
+            (self.ask("key status")["confirmed"] == true).then_some(())
+        });
+    }
+
+    fn renew_and_revoke(&self, page: &Page<'_>) {
+        let sam = &self.machines["sam"];
+        let fingerprint = self.admit(page, ("sam", "sam"), "--renew --days 730", "");
+        let shown = self.answers(
+            "sam",
+            "redlatch install sam.admission --folder ~/redlatch",
+            &fingerprint,
+        );
+        assert!(shown.contains("tls/tls.pem"), "{shown}");
+        self.decide(page, "redlatch propose subject scopes sam demo web");
+        sam.done("redlatch governance");
+        let mut stream = sam.start("redlatch journal tail --follow --from 0", "tail.log");
+        eventually("Sam reads the journal", STEP_TIMEOUT, || {
+            stream.output().contains("bootstrapped").then_some(())
+        });
+        self.decide(page, "redlatch propose subject revoke sam");
+        assert_ne!(stream.wait("the stream ends").code(), Some(0));
+        sam.run("redlatch journal export copy")
+            .assert_exit(3, &["sam is revoked"]);
+    }
+
+    /// Two of the three nodes lose their disks, and the root begins a new history.
+    fn recover(&mut self, page: &Page<'_>) {
+        let olga = self.machines["olga"].home();
+        self.types("olga", "redlatch snapshot save /srv/backup");
+        for name in ["n1", "n3"] {
+            self.running.remove(name);
+            self.machines[name].done("rm -r /var/lib/redlatch/data");
+        }
+        self.types("olga", "redlatch recover collect /srv/backup");
+        self.types(
+            "olga",
+            "redlatch recover draft /srv/backup --reason burnt --out act.toml",
+        );
+        self.send(&olga.join("act.toml"), VAULT, "act.toml");
+        self.answers(
+            VAULT,
+            "redlatch root sign act.toml --key /media/a/root.key --out act.signed",
+            "--yes",
+        );
+        self.running.remove("n4");
+        for name in ["n1", "n3", "n4"] {
+            self.send(
+                &self.machines[VAULT].home().join("act.signed"),
+                name,
+                "act.signed",
+            );
+            self.answers(
+                name,
+                "redlatch restore /srv/backup act.signed --config /etc/redlatch/node.toml",
+                "--yes",
+            );
+            self.start_host("node", name);
+        }
+        self.end_the_recovery(page);
+    }
+
+    fn end_the_recovery(&mut self, page: &Page<'_>) {
+        eventually("the stop path works again", STEP_TIMEOUT, || {
+            for (role, name) in [
+                ("verifier", "v1"),
+                ("verifier", "v3"),
+                ("verifier", "v4"),
+                ("verifier", "v5"),
+                ("sentinel", "sentinel"),
+                ("actuator", "actuator"),
+            ] {
+                if self
+                    .running
+                    .get_mut(name)
+                    .and_then(Process::ended)
+                    .is_some()
+                {
+                    self.start_host(role, name);
+                }
+            }
+            let status = self.ask("status");
+            (status["history"] == "1" && status["stop_path_proven"] == true).then_some(())
+        });
+        self.decide(page, "redlatch propose reset --cause recovered");
+        self.decide(page, &format!("redlatch propose grant restore {FILES}"));
+        self.await_quorum_key();
+        self.machines["cleo"].done("redlatch governance");
+        self.machines["sam"]
+            .run("redlatch governance")
+            .assert_exit(3, &["sam is revoked"]);
+    }
+}
+
+/// The runner checks a commit in the agent's folder `work`, or in the one with this name.
+fn attest(agent: &Machine, ci: &Machine, commit: &str, name: &str) {
+    let (folder, receipt) = match name {
+        "" => ("work", "receipt".to_owned()),
+        name => (name, format!("{name}.receipt")),
+    };
+    let (clone, out) = (agent.home().join(folder), format!("{commit}.receipt"));
+    ci.done(&format!(
+        "redlatch gate attest --repo {} --commit {commit} --command 'make test' --out {out}",
+        clone.display()
+    ));
+    agent.receive(&ci.home().join(out), &receipt);
+}
