@@ -1,5 +1,6 @@
 //! Tests on real processes. They form one program, so the product is linked once.
 
+mod admissions;
 mod backup;
 mod bad_input;
 mod ballots;

@@ -69,6 +69,12 @@ groups:
         annotations:
           runbook_url: file:///usr/share/doc/redlatch/docs/runbook/full-disk.md
           summary: "{{ $labels.instance }} accepts only stops, because its disk is full"
+      - alert: RedlatchGrantRunsOut
+        expr: max(redlatch_grants_running_out_count) > 0
+        for: 5m
+        annotations:
+          summary: "{{ $value }} grants have little budget or time left"
+          description: "`redlatch status` names each one, with the command that renews it."
       - alert: RedlatchArchiveUnusable
         expr: redlatch_archive_is_usable == 0
         for: 5m

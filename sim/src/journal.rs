@@ -183,12 +183,19 @@ pub struct Journal {
     pub issued: BTreeMap<u64, Issued>,
     /// By key of a revoked client: the position of the revocation.
     pub revoked: BTreeMap<PublicKey, u64>,
+    /// Subjects at their admission.
+    pub admitted: BTreeMap<u64, ClientIdentityV1>,
+    /// Each roster, and whether it came with an activation, an act of the root or the return of a node.
+    pub rosters: BTreeMap<u64, (RosterV1, bool)>,
+    /// Position of the last activation.
+    activated_at: Option<u64>,
 }
 
 impl Journal {
     /// Records the first leaf that was written at a position.
     pub fn take(&mut self, position: u64, event: &Event) {
         self.persons.take(position, event);
+        self.take_members(position, event);
         let intent_step = IntentStep::of(event, &self.transactions);
         self.intent_steps
             .extend(intent_step.map(|intent_step| (position, intent_step)));
@@ -279,6 +286,22 @@ impl Journal {
             .insert(roster.sentinel.key, KeyRole::Sentinel);
         self.key_roles
             .insert(roster.actuator.key, KeyRole::Actuator);
+    }
+
+    fn take_members(&mut self, position: u64, event: &Event) {
+        let roster = match event {
+            Event::Activated(..) => return self.activated_at = Some(position),
+            Event::SubjectChanged(it) if it.admission_optional.is_some() => {
+                return drop(self.admitted.insert(position, (**it).clone()));
+            }
+            Event::RosterChanged(it) => {
+                ((**it).clone(), self.activated_at == position.checked_sub(1))
+            }
+            Event::NodeRejoined(it, _) => ((**it).clone(), true),
+            Event::RootActed(it, ..) => (it.roster.clone(), true),
+            _ => return,
+        };
+        self.rosters.insert(position, roster);
     }
 
     fn enrol_client(&mut self, position: u64, subject: &ClientIdentityV1) {

@@ -214,6 +214,10 @@ planted! {
         "nodes_lost" => "revoked_stays_revoked";
     Journal(Journal::OtherLeavesKept) "other-leaves-kept": "a recovery may keep other leaves than the root has signed",
         "nodes_lost" => "history_never_forks";
+    Journal(Journal::FingerprintUnchecked) "fingerprint-unchecked": "an admission binds another key than its enrolment shows",
+        "node_is_replaced" => "admissions_are_decided";
+    Journal(Journal::UndecidedRosterStep) "undecided-roster-step": "a leader changes the nodes without a decision",
+        "node_is_replaced" => "admissions_are_decided";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

@@ -27,6 +27,7 @@ use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::Digest;
+use redlatch_types::limits::ADMISSION_LEVEL;
 
 use crate::disk::{CrashTrap, DiskBug, RecordedEngine};
 use crate::half_open::HalfOpen;
@@ -258,8 +259,14 @@ impl Seat {
             self.disk_bug,
         )
         .map_err(|fault| StartFailure::Raft(fault.into()))?;
-        // The configuration lists all addresses. The roster decides which nodes are called.
-        let others = SEATS.filter(|node| *node != self.id);
+        // Without admissions the configuration lists all addresses. The roster decides which nodes are called.
+        let has_admissions = organism.genesis.feature_level >= ADMISSION_LEVEL;
+        let configured = if has_admissions {
+            organism.nodes()
+        } else {
+            SEATS
+        };
+        let others = configured.filter(|node| *node != self.id);
         let peers: BTreeMap<String, String> = others
             .map(|node| (node_name(node), peers_address(node)))
             .collect();

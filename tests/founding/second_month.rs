@@ -156,7 +156,7 @@ impl Story {
         landing.output()
     }
 
-    /// Cleo joins, and can stop her own kind of work at once: the sentinel has stored her admission.
+    
     fn add_person(&self, page: &Page<'_>) {
         let seen = self.enrol_newcomer(
             "cleo",
@@ -174,11 +174,7 @@ impl Story {
             "redlatch install cleo.admission --folder ~/redlatch",
             &fingerprint,
         );
-        eventually("the sentinel knows Cleo", STEP_TIMEOUT, || {
-            let shown = self.machines["cleo"].run("redlatch -o json red show");
-            shown.json()["outbox"]["open"].is_array().then_some(())
-        });
-    }
+        }
 
     fn add_repository(&self, page: &Page<'_>, robin: &Machine, ci: &Machine) {
         self.machines[GIT].done(&format!("git init -q --bare --template= {WEB}"));
@@ -330,6 +326,8 @@ impl Story {
             "--yes",
         );
         self.running.remove("n4");
+// The sentinel has stored Cleo's admission, so her stop needs no node.
+self.types("cleo", "redlatch red raise --scope repository:web --reason 'no node runs'");
         for name in ["n1", "n3", "n4"] {
             self.send(
                 &self.machines[VAULT].home().join("act.signed"),
@@ -366,7 +364,8 @@ impl Story {
                 }
             }
             let status = self.ask("status");
-            (status["history"] == "1" && status["stop_path_proven"] == true).then_some(())
+            let is_complete = self.ask("red show")["outbox"]["open"] == json!([]);
+(status["history"] == "1" && status["stop_path_proven"] == true && is_complete).then_some(())
         });
         self.decide(page, "redlatch propose reset --cause recovered");
         self.decide(page, &format!("redlatch propose grant restore {FILES}"));

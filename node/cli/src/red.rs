@@ -23,7 +23,7 @@ pub(crate) enum RedCommand {
 
 #[derive(Args)]
 pub(crate) struct Raise {
-    /// What to stop: intent:DIGEST, mission:NAME, subject:NAME, action:CLASS or everything.
+    /// What to stop: intent:DIGEST, mission:NAME, subject:NAME, action:CLASS, repository:NAME or everything.
     #[arg(long)]
     scope: RedScope,
     /// Reason for the stop, for people.

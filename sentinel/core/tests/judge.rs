@@ -9,7 +9,9 @@ use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{Health, OutboxStatus, StandingV1};
-use redlatch_watch::rules::{Condition, Epochs, Limit, Outcome, Quota, TripScope, Tripwire};
+use redlatch_watch::rules::{
+    AllowedOrAdded, Condition, Epochs, Limit, Outcome, Quota, TripScope, Tripwire,
+};
 use redlatch_watch::verdict::{Effect, FreezeFacts, Identity, Judge, Silence, Stage, VerdictIds};
 use redlatch_watch::{RedCall, Rules};
 
@@ -238,6 +240,65 @@ fn each_limit_withholds_with_a_reason() {
         assert_eq!(verdict.verdict, Verdict::Withheld, "{limit:?}");
         assert!(verdict.reason_optional.is_some());
         assert!(raised(&out).is_empty(), "a limit raises no RED");
+    }
+}
+
+#[test]
+fn allows_the_branches_of_a_repository_once_its_addition_is_proven() {
+    for (added, reference, expected) in [
+        ("repo", MAIN, Some(Verdict::Green)),
+        ("repo", "refs/tags/v1", Some(Verdict::Withheld)),
+        ("web", MAIN, None),
+    ] {
+        let allowed = AllowedOrAdded {
+            scopes: Vec::new(),
+            ref_prefixes: vec![Text::lossy("refs/heads/")],
+            repositories: BTreeSet::from([id(added)]),
+        };
+        let mut bench = Bench::new(Rules {
+            limits: vec![Limit::AllowedOrAdded(allowed)],
+            ..rules()
+        });
+        let freeze = bench.freeze(reference);
+        assert_eq!(bench.answer(&freeze).ok(), expected, "{added} {reference}");
+    }
+}
+
+#[test]
+fn a_rule_about_a_part_of_an_admission_covers_the_whole() {
+    let own = |path: &str| ResourceScope {
+        repository: id("organism"),
+        ref_prefix: Text::lossy(path),
+    };
+    let both = Limit::Allowed(vec![own("subjects"), own("keys")]);
+    for (limits, expected) in [
+        (vec![both.clone()], Verdict::Green),
+        (
+            vec![Limit::Allowed(vec![own("subjects")])],
+            Verdict::Withheld,
+        ),
+        (
+            vec![both, Limit::Forbidden(vec![own("keys")])],
+            Verdict::Withheld,
+        ),
+    ] {
+        let mut bench = Bench::new(Rules { limits, ..rules() });
+        bench.world.raise_level(limits::ADMISSION_LEVEL);
+        let subject = ClientIdentityV1 {
+            actor_kind: ActorKind::Human,
+            ..redlatch_kit::journal::new_subject("cleo", 201)
+        };
+        let admit = AdmitPayload {
+            subject,
+            human_keys: vec![redlatch_kit::journal::human_key("cleo", 202)],
+            grant_optional: None,
+        };
+        bench
+            .world
+            .freeze_change(ActionPayload::SubjectChange(Box::new(
+                SubjectPayload::Admit(Box::new(admit)),
+            )));
+        assert_eq!(bench.answer(&bench.proven("frozen")), Ok(expected));
     }
 }
 

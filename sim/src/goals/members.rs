@@ -34,7 +34,8 @@ pub(super) fn dismissal(governance: &Governance, agent: u64) -> NextStep {
     NextStep::Change(ActionPayload::SubjectChange(Box::new(change)))
 }
 
-fn client(organism: &Organism, number: u64, key: u64) -> ClientIdentityV1 {
+/// The record of a helper, with its key of this number.
+pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdentityV1 {
     let name = format!("helper-{number}");
     ClientIdentityV1 {
         public_key: organism.party_key(&format!("{name} {key}")).public_key(),

@@ -12,7 +12,7 @@
 //! continued.
 
 mod effects;
-mod members;
+pub(crate) mod members;
 mod terms;
 
 use std::fmt;

@@ -7,6 +7,7 @@
 //! journals of all nodes after the faults have ended.
 
 mod acked_never_lost;
+mod admissions_are_decided;
 mod answers_repeat;
 mod applied_monotone;
 mod callers_have_signed;
@@ -67,7 +68,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 44] = [
+pub const ALL: [Invariant; 45] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -110,6 +111,7 @@ pub const ALL: [Invariant; 44] = [
     permissions_are_used_once::INVARIANT,
     reds_outlive_the_journal::INVARIANT,
     revoked_stays_revoked::INVARIANT,
+    admissions_are_decided::INVARIANT,
     old_nodes_are_refused::INVARIANT,
     history_never_forks::INVARIANT,
 ];

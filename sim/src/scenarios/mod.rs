@@ -28,6 +28,7 @@
 //! | `damaged_log` | a power loss damages a node's log, and the node rejoins as a learner |
 //! | `roster_change_in_partition` | a leader that is cut off is asked to remove a node, while the others add one |
 //! | `leader_is_replaced` | the leader is removed before a promoted node has caught up: another one leads |
+//! | `node_is_replaced` | people admit an agent, and a node in the place of a dead one; forged changes come between |
 //! | `roster_random` | five nodes and every fault, while nodes join, leave and rejoin with another disk |
 //! | `leader_keeps_a_red` | the leader latches no RED: it is deposed, and the next leader latches it |
 //! | `red_between_leaders` | a RED is signed while no node leads: the next leader latches it first |
@@ -49,6 +50,7 @@
 //! `organism_faults` and `random` are scripts ([`crate::script`]): you can record, edit and replay them.
 //! Every scenario ends with [`crate::liveness::settle`].
 
+mod admissions;
 mod decision_lifetime;
 mod disks;
 mod forgers;
@@ -71,7 +73,7 @@ mod withholding_leaders;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use redlatch_types::limits::{APPROVAL_LEVEL, MISSION_LEVEL, PROOF_LEVEL};
+use redlatch_types::limits::{ADMISSION_LEVEL, APPROVAL_LEVEL, MISSION_LEVEL, PROOF_LEVEL};
 
 use crate::liveness::settle;
 use crate::organism::{PERSON, PERSONS};
@@ -107,6 +109,8 @@ pub struct Scenario {
 
 /// The only scenario with several persons.
 const PERSONS_DISAGREE: &str = "persons_disagree";
+/// The scenario with admissions.
+const NODE_IS_REPLACED: &str = "node_is_replaced";
 /// The scenarios with missions.
 const MISSIONS: &str = "missions";
 const MISSION_ACROSS_LEADERS: &str = "mission_across_leaders";
@@ -127,13 +131,14 @@ impl Scenario {
         match self.name {
             PERSONS_DISAGREE => APPROVAL_LEVEL,
             MISSIONS | MISSION_ACROSS_LEADERS => MISSION_LEVEL,
+            NODE_IS_REPLACED => ADMISSION_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 43] = [
+pub const ALL: [Scenario; 44] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -263,6 +268,11 @@ pub const ALL: [Scenario; 43] = [
         name: "leader_is_replaced",
         nodes: 5,
         run: |world, _| Box::pin(rosters::leader_is_replaced(world)),
+    },
+    Scenario {
+        name: NODE_IS_REPLACED,
+        nodes: 3,
+        run: |world, _| Box::pin(admissions::node_is_replaced(world)),
     },
     Scenario {
         name: "roster_random",

@@ -117,7 +117,11 @@ impl Workload {
     }
 
     /// Freezes a change. `None` if the journal refuses it.
-    async fn propose_change(&self, payload: ActionPayload, rng: &mut Rng) -> Option<IntentDigest> {
+    pub(super) async fn propose_change(
+        &self,
+        payload: ActionPayload,
+        rng: &mut Rng,
+    ) -> Option<IntentDigest> {
         let organism = &self.stage.organism;
         let proposal =
             self.read_state(|state| Some(organism.propose_change(state, payload, rng)))?;

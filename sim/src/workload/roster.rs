@@ -4,10 +4,13 @@ use redlatch_journal::Authority;
 use redlatch_link::Role;
 use redlatch_link::nodes::Nodes;
 use redlatch_types::chain::TrustedRoster;
+use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{self, Receipt, Verified, verify_for};
-use redlatch_types::records::{ActionPayload, RosterPayload, RosterV1, Seat};
+use redlatch_types::records::{
+    ActionPayload, AdmitPayload, ClientIdentityV1, RosterPayload, RosterV1, Seat, SubjectPayload,
+};
 use redlatch_types::{Canonical, Digest, NodeId, RosterEpoch};
 
 use super::Workload;
@@ -82,6 +85,36 @@ impl Workload {
         self.count("roster changes");
     }
 
+    /// Proposes to admit a subject, and approves it, until it is enrolled. Returns whether the journal allows it.
+    pub async fn admit(&self, subject: ClientIdentityV1, rng: &mut Rng) -> bool {
+        let name = subject.subject_id.clone();
+        let admit = AdmitPayload {
+            subject,
+            human_keys: Vec::new(),
+            grant_optional: None,
+        };
+        let change = ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admit))));
+        if self.propose_change(change.clone(), rng).await.is_none() {
+            return false;
+        }
+        let next_step = |state: &Authority| match &state.governance {
+            Some(it) if it.subjects.contains_key(&name) => NextStep::Done,
+            _ => NextStep::Change(change.clone()),
+        };
+        self.change_until_done(next_step, rng).await;
+        true
+    }
+
+    /// The leader removes a node as if that were a step of a joining. Returns whether the journal accepts it.
+    pub async fn remove_undecided(&self, node: NodeId) -> bool {
+        let mut next = self.newest_roster();
+        next.nodes.retain(|it| it.node_id != node);
+        next.roster_epoch = next.roster_epoch.next();
+        self.propose_until_answered(RawCommand::AdvanceRoster(Box::new(next)))
+            .await
+            .is_some()
+    }
+
     /// Whether the newest roster may still lack a verifiable chain from the first roster. A newer roster
     /// could be hidden while one of the voters is down, so that counts as well.
     pub(super) fn is_chain_behind(&self) -> bool {
@@ -149,6 +182,9 @@ fn contains_change(roster: &RosterV1, change: &RosterPayload) -> bool {
             let seat = roster.node(*node).map(|node| node.seat);
             seat.is_none_or(|seat| seat == Seat::Voter)
         }
+        RosterPayload::Readmit(node, admission) => roster
+            .node(*node)
+            .is_some_and(|it| it.admission_optional.as_ref() == Some(admission)),
         RosterPayload::Remove(node) => roster.node(*node).is_none(),
     }
 }
@@ -157,6 +193,7 @@ fn describe_change(change: &RosterPayload) -> String {
     match change {
         RosterPayload::Join(node) => format!("n{} joins", node.node_id.0),
         RosterPayload::Promote(NodeId(node)) => format!("n{node} is promoted"),
+        RosterPayload::Readmit(NodeId(node), _) => format!("n{node} is admitted again"),
         RosterPayload::Remove(NodeId(node)) => format!("n{node} leaves"),
     }
 }

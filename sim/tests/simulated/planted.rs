@@ -142,6 +142,8 @@ planted! {
     numbers_repeated;
     revocations_forgotten;
     other_leaves_kept;
+    fingerprint_unchecked;
+    undecided_roster_step;
     standing_forgotten;
     any_history_joins;
 }

@@ -197,3 +197,25 @@ async fn sends_a_signed_message_until_the_receiver_accepts_it() {
     let link = format!("{ORIGIN}/intents/{}", "ab".repeat(32));
     assert_eq!(body["data"]["link"], link);
 }
+
+#[test]
+fn tells_once_of_a_grant_that_runs_out() {
+    let grant = redlatch_kit::journal::development_genesis()
+        .grants
+        .remove(0);
+    let shown = LiveView {
+        running_out: vec![(grant.clone(), grant.budget - 3)],
+        ..LiveView::default()
+    };
+    let (mut queue, now) = (Queue::default(), Monotonic::now());
+    for _ in 0..2 {
+        add_events(&mut queue, &shown, ORIGIN, now);
+    }
+    let message = queue.take_due(now).expect("a message");
+    let body: Value = serde_json::from_slice(&message.body).expect("JSON");
+    assert_eq!(
+        [&body["type"], &body["data"]["left"]],
+        ["grant.running_out", "3"]
+    );
+    assert!(queue.take_due(now).is_none());
+}

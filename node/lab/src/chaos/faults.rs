@@ -7,9 +7,11 @@ use redlatch_admin::dev::Child;
 use redlatch_client::Failure;
 use redlatch_link::world;
 use rustix::process::Signal;
+use tokio::process::Command;
 
 use super::hosts::{self, FOLDER, Hosts};
 use super::network::{self, ACTUATOR, GATE, Network, SENTINEL};
+use super::people::retry;
 use super::schedule::{Fault, Kind, Target};
 use super::system::{self, failed};
 
@@ -135,7 +137,7 @@ impl Injector {
                         hosts.kill(&other).await?;
                     }
                 }
-                Kind::Kill | Kind::KillAll => hosts.kill(host).await?,
+                Kind::Kill | Kind::KillAll | Kind::Replace => hosts.kill(host).await?,
                 Kind::Pause => hosts::signal(host, Signal::STOP).await?,
                 Kind::FullDisk => hosts.set_full(host, true).await?,
                 Kind::Fsync => injection.tracer = Some(self.fail_fsyncs(host).await?),
@@ -175,10 +177,28 @@ impl Injector {
                     hosts.start(host, "", "").await?;
                 }
                 Kind::Clock => self.restart(host, "").await?,
-                Kind::Restart => {}
+                Kind::Restart | Kind::Replace => {}
             }
         }
         Ok(())
+    }
+
+    /// Admits and starts the spare node in the place of a dead one. A RED may void the admission, so it is repeated.
+    pub(super) async fn replace(&self, dead: &str) -> Result<(), Failure> {
+        let spare = hosts::spare(self.nodes);
+        let line = format!(
+            "--dir {FOLDER} admit {spare} --new node --replaces {dead} --address {}",
+            network::address(&spare)
+        );
+        let tool = system::sibling("redlatch")?;
+        retry(async || {
+            system::succeed(Command::new(&tool).args(line.split(' ')))
+                .await
+                .map(drop)
+        })
+        .await?;
+        self.hosts.add(&spare).await?;
+        self.hosts.start(&spare, "", "").await
     }
 
     /// Stops a service as an operator would, and starts it with these words before its command.

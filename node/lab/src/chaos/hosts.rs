@@ -56,6 +56,11 @@ pub(super) fn names(nodes: u8) -> Vec<String> {
     nodes.chain(verifiers).chain(others).collect()
 }
 
+/// The name of the node that replaces another one.
+pub(super) fn spare(nodes: u8) -> String {
+    format!("n{}", nodes + 1)
+}
+
 impl Hosts {
     /// Creates an organism with these further agents, and a gated repository. Starts nothing.
     pub(super) async fn create(nodes: u8, agents: &'static [&str]) -> Result<Hosts, Failure> {
@@ -63,16 +68,9 @@ impl Hosts {
             Path::new(FOLDER),
             &Shape::on_hosts(nodes, agents, network::address),
         )?;
-        let mut hosts = BTreeMap::new();
+        let hosts = Hosts(Mutex::default());
         for name in names(nodes) {
-            let host = Host::of(&name)?;
-            file::create_private_folder(&host.disk)?;
-            let disk = host.disk.display();
-            run(&format!(
-                "mount -t tmpfs -o size={DISK_SIZE},mode=700 disk {disk}"
-            ))
-            .await?;
-            hosts.insert(name, host);
+            hosts.add(&name).await?;
         }
         file::create_private_folder(Path::new(REPOSITORY))?;
         let git = Git::in_folder(Path::new(REPOSITORY));
@@ -82,7 +80,20 @@ impl Hosts {
         let mut install = tokio::process::Command::new(system::sibling("redlatch")?);
         install.args(["--dir", FOLDER, "gate", "install", "--repo", REPOSITORY]);
         system::succeed(&mut install).await?;
-        Ok(Hosts(Mutex::new(hosts)))
+        Ok(hosts)
+    }
+
+    /// Adds a host with an empty disk.
+    pub(super) async fn add(&self, name: &str) -> Result<(), Failure> {
+        let host = Host::of(name)?;
+        file::create_private_folder(&host.disk)?;
+        let disk = host.disk.display();
+        run(&format!(
+            "mount -t tmpfs -o size={DISK_SIZE},mode=700 disk {disk}"
+        ))
+        .await?;
+        self.0.lock().await.insert(name.to_owned(), host);
+        Ok(())
     }
 
     /// Starts services again that have ended. Runs until it is dropped, or until a start fails.

@@ -24,7 +24,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Watches the nodes until it is dropped.
 pub(super) struct Observer {
     pub(super) log: Log,
-    nodes: Vec<(String, Nodes)>,
+    client: Client,
     /// The first position that it reads.
     first: u64,
     _tasks: JoinSet<()>,
@@ -49,7 +49,7 @@ impl Observer {
         }
         Ok(Observer {
             log,
-            nodes,
+            client: client.clone(),
             first,
             _tasks: tasks,
         })
@@ -58,9 +58,15 @@ impl Observer {
     /// Reads the journal of every node that answers.
     pub(super) async fn read_journals(&self) {
         let size = self.log.read(Record::size);
-        let journals = self.nodes.iter().map(|(name, node)| async move {
-            let journal = read_journal(node, self.first, size).await?;
-            Some((name.clone(), journal))
+        // A node may have been replaced.
+        let client = &self
+            .client
+            .for_call()
+            .await
+            .unwrap_or_else(|_| self.client.clone());
+        let journals = client.nodes.members().map(|it| async move {
+            let journal = read_journal(&client.node(&it.name).ok()?, self.first, size).await?;
+            Some((it.name.clone(), journal))
         });
         let journals = join_all(journals).await.into_iter().flatten().collect();
         self.log

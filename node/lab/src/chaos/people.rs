@@ -7,16 +7,15 @@ use redlatch_client::answer::SavedJournal;
 use redlatch_client::approve::Approve;
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::{self, Act};
-use redlatch_client::propose::{Change, Promotion, Terms, propose_action};
+use redlatch_client::propose::grants::{Justification, Restoration};
+use redlatch_client::propose::{Change, Terms, propose_action};
 use redlatch_client::request::Content;
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_link::file::{self, Access};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use redlatch_types::event::Event;
-use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, MissionDecision, RosterPayload, Seat, Tier,
-};
+use redlatch_types::records::{ActionPayload, MissionDecision, RosterPayload, Seat};
 use redlatch_types::{IntentDigest, MissionNumber};
 use tokio::process::Command;
 
@@ -33,7 +32,6 @@ const TERMS: Terms = Terms {
     ttl: 60,
     event_id: None,
 };
-const YEAR_S: u64 = 365 * 86_400;
 
 pub(super) struct People {
     pub(super) operator: Client,
@@ -65,7 +63,7 @@ impl People {
         })
     }
 
-    /// Resets every stop, promotes a node that has rejoined, and raises the grants again.
+    /// Resets every stop, promotes a node that has rejoined, and restores the grants.
     pub(super) async fn reopen(&self, log: &Log) -> Result<(), Failure> {
         retry(async || {
             while let Some(intent) = self.propose_repair(log).await? {
@@ -132,12 +130,12 @@ impl People {
             .roster
             .nodes
             .iter()
-            .find(|it| it.seat == Seat::Learner);
-        let lowered = in_force
+            .find(|it| it.seat == Seat::Learner && it.joining_optional.is_none());
+        let is_lowered = in_force
             .grants
             .iter()
-            .find(|(it, _)| it.max_tier < Tier::A3);
-        let proposed = match (in_force.grounds.is_empty(), learner, lowered) {
+            .any(|(it, _)| it.restorable_tier_optional.is_some());
+        let proposed = match (in_force.grounds.is_empty(), learner, is_lowered) {
             (false, ..) => {
                 let (cause, grounds) = ("a drill of redlatch chaos".to_owned(), Vec::new());
                 operator
@@ -156,28 +154,22 @@ impl People {
                 )
                 .await?
             }
-            (_, _, Some((grant, _))) => operator.propose(&self.next_tier(grant), TERMS).await?,
-            (true, None, None) => return Ok(None),
+            (_, _, true) => operator.propose(&self.restoration(), TERMS).await?,
+            (true, None, false) => return Ok(None),
         };
         Ok(Some(proposed.answer.intent))
     }
 
-    fn next_tier(&self, grant: &AutonomyGrantV1) -> Change {
-        Change::PromoteGrant(Box::new(Promotion {
-            subject: None,
-            replaces: Some(grant.id()),
-            role: grant.role_id.clone(),
-            actions: Vec::new(),
-            risks: Vec::new(),
-            resources: Vec::new(),
-            mode: None,
-            tier: grant.max_tier,
-            budget: grant.budget,
-            daily_budget: None,
-            life: YEAR_S,
+    fn restoration(&self) -> Change {
+        let justification = Justification {
             dataset: self.brief.clone(),
             rollback_plan: self.brief.clone(),
-        }))
+        };
+        Change::RestoreGrants(Restoration {
+            grants: Vec::new(),
+            tier: None,
+            justification,
+        })
     }
 
     /// Takes the live mission as far as its next landing, and tries that landing. Begins a mission if there is none.

@@ -116,7 +116,12 @@ pub(super) async fn run(
 async fn set_up(nodes: u8) -> Result<(Injector, People), Failure> {
     let hosts = Hosts::create(nodes, &SUBJECTS[1..]).await?;
     let names = hosts::names(nodes);
-    let all: Vec<&str> = names.iter().map(String::as_str).chain([AGENTS]).collect();
+    let spare = hosts::spare(nodes);
+    let all: Vec<&str> = names
+        .iter()
+        .map(String::as_str)
+        .chain([AGENTS, &spare])
+        .collect();
     let network = Network::create(&all, Path::new(FOLDER)).await?;
     for name in &names {
         hosts.start(name, "", "").await?;
@@ -276,6 +281,13 @@ impl Run {
                 break;
             }
         }
+        if kinds.contains(&Kind::Replace) {
+            self.round_with(Fault::REPLACEMENT, 0).await?;
+            if let Err(failure) = self.repair().await {
+                self.log.write(|record| record.stall = Some(failure.text));
+                return Ok(());
+            }
+        }
         self.await_every_branch().await;
         match kinds.contains(&Fault::LAST.kind) {
             true => self.round_with(Fault::LAST, 0).await,
@@ -372,6 +384,8 @@ impl Run {
                 // The repair after this round reports a host that stays away.
                 let _ = self.people.await_all_hosts(log).await;
             }
+        } else if fault.kind == Kind::Replace {
+            self.injector.replace(&injection.victims[0]).await?;
         } else {
             world::sleep(FAULT_TIME).await;
         }

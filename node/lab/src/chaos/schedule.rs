@@ -40,6 +40,8 @@ pub(super) enum Kind {
     Clock,
     /// All services restart, one after the other.
     Restart,
+    /// A follower dies for good, and people admit a new node in its place.
+    Replace,
 }
 
 /// Whom a fault hits. For [`Kind::Pair`], whom the leader cannot reach.
@@ -89,6 +91,12 @@ impl Fault {
         target: Target::Sentinel,
     };
 
+    /// The rounds know hosts by the names of the first nodes, so a replacement comes once, after them.
+    pub(super) const REPLACEMENT: Fault = Fault {
+        kind: Kind::Replace,
+        target: Target::Follower,
+    };
+
     pub(super) fn expected(self) -> Expected {
         match (self.kind, self.target) {
             _ if self == Fault::LAST => Expected::Stops,
@@ -113,6 +121,7 @@ impl Kind {
         use Target::{Actuator, All, Follower, Gate, Leader, Sentinel, TwoVerifiers, Verifier};
         match self {
             Kind::Pair => vec![Follower, Verifier, TwoVerifiers, Sentinel, Actuator, Gate],
+            Kind::Replace => Vec::new(),
             Kind::SlowReturn => vec![Follower],
             Kind::KillAll | Kind::Restart => vec![All],
             Kind::OldDisk => vec![Leader, Follower, Verifier, Actuator, Gate],
@@ -133,6 +142,7 @@ impl Schedule {
     pub(super) fn new(seed: u64, kinds: &[Kind]) -> Schedule {
         let mut rng = ChaCha20Rng::seed_from_u64(seed);
         let mut kinds: Vec<_> = kinds.iter().map(|it| (*it, it.targets())).collect();
+        kinds.retain(|(_, targets)| !targets.is_empty());
         for (_, targets) in &mut kinds {
             shuffle(targets, &mut rng);
         }
@@ -189,14 +199,15 @@ mod tests {
     #[test]
     fn every_kind_comes_before_one_repeats_and_hits_all_its_targets() {
         let all = Kind::value_variants();
-        let kinds: BTreeSet<Kind> = drawn(1, all.len()).iter().map(|it| it.kind).collect();
-        assert_eq!(kinds.len(), all.len());
+        let repeated = all.len() - 1;
+        let kinds: BTreeSet<Kind> = drawn(1, repeated).iter().map(|it| it.kind).collect();
+        assert_eq!(kinds.len(), repeated);
         let faults: BTreeSet<Fault> = drawn(1, 6 * all.len()).into_iter().collect();
         assert_eq!(
             faults.len(),
             all.iter().map(|it| it.targets().len()).sum::<usize>()
         );
-        assert!(!faults.contains(&Fault::LAST));
+        assert!(!faults.contains(&Fault::LAST) && !faults.contains(&Fault::REPLACEMENT));
         assert_eq!(Schedule::new(1, &[]).next(), None);
     }
 }

@@ -4,6 +4,7 @@
 
 #![cfg(not(madsim))]
 
+mod admitted;
 mod certificate_cases;
 mod credentials;
 mod peers;

@@ -1,0 +1,66 @@
+//! `admissions_are_decided`: a party joins or leaves only as persons have decided, and with the key whose fingerprint
+//! they saw.
+
+use redlatch_types::records::{RosterV1, Seat};
+
+use super::Invariant;
+use crate::history::History;
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "admissions_are_decided",
+    statement: "the nodes change only by a decision or by a step that it names, and an admitted key is in its enrolment",
+    reason: "otherwise a leader chooses the nodes, or a proposer admits a key that no person has compared",
+    check,
+};
+
+fn check(history: &History) -> Result<(), String> {
+    let journal = &history.journal;
+    for (position, subject) in &journal.admitted {
+        let enrolment = subject
+            .admission_optional
+            .iter()
+            .map(|it| String::from_utf8_lossy(&it.enrolment.0));
+        if !enrolment
+            .collect::<String>()
+            .contains(&subject.public_key.to_string())
+        {
+            return Err(format!(
+                "the key that is admitted at {position} is not in its enrolment"
+            ));
+        }
+    }
+    let later = journal.rosters.iter().skip(1);
+    for ((before, _), (position, (after, is_decided))) in journal.rosters.values().zip(later) {
+        let follows = after.roster_epoch == before.roster_epoch.next();
+        if follows && !is_decided && !is_named_step(before, after) {
+            return Err(format!(
+                "no decision names the change of the nodes at {position}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Whether only joining nodes have got a vote, and only nodes have left whose successors have one.
+fn is_named_step(before: &RosterV1, after: &RosterV1) -> bool {
+    let has_successor = |node| {
+        before.voters().any(|it| {
+            it.joining_optional
+                .is_some_and(|it| it.replaces_optional == Some(node))
+        })
+    };
+    after
+        .nodes
+        .iter()
+        .all(|it| before.node(it.node_id).is_some())
+        && before
+            .nodes
+            .iter()
+            .all(|old| match after.node(old.node_id) {
+                Some(new) => {
+                    new.seat == old.seat
+                        || new.seat == Seat::Voter && old.joining_optional.is_some()
+                }
+                None => has_successor(old.node_id),
+            })
+}

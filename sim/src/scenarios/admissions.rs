@@ -1,0 +1,144 @@
+//! People admit an agent, and a node in the place of a dead one. No configuration has the address of that node.
+
+use std::time::Duration;
+
+use redlatch_types::limits::DAY_MS;
+use redlatch_types::records::{AdmissionV1, JoiningV1, RosterNode, RosterPayload, Text};
+use redlatch_types::{Bytes, NodeId, PublicKey};
+
+use super::organism::{FREE_AGENT, START_TIMEOUT, land, run_outside, wait_until_ready};
+use super::{expect, first_leader};
+use crate::faults::Fault;
+use crate::goals::members::client;
+use crate::liveness::settle;
+use crate::parties::Parties;
+use crate::party_faults::all_parties;
+use crate::process::{clients_address, peers_address};
+use crate::workload::{Counts, Workload};
+use crate::world::{Failure, World};
+
+/// How long a change of the organism may take.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Forged changes come between the decided ones. At the end a second founding node dies, so every party needs the new one.
+pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failure> {
+    let parties = Parties::start_all(world);
+    let load = Workload::idle(world);
+    let leader = first_leader(world).await?;
+    wait_until_ready(world, &parties, &all_parties(), START_TIMEOUT).await?;
+    land(world, &parties, &load, FREE_AGENT, "before the admissions").await?;
+    admit_agents(world, &load).await?;
+
+    let dead = world.next_node(leader);
+    world.apply_fault(Fault::Kill(dead));
+    join(world, &load, dead).await?;
+    let forged = run_outside(world, {
+        let load = load.clone();
+        async move { load.remove_undecided(NodeId(dead)).await }
+    });
+    let is_removed = world
+        .until("the journal answers", CHANGE_TIMEOUT, |_| forged())
+        .await?;
+    expect(!is_removed, || {
+        "a node has left before its successor could vote".to_owned()
+    })?;
+    land(
+        world,
+        &parties,
+        &load,
+        FREE_AGENT,
+        "before the newcomer runs",
+    )
+    .await?;
+
+    world.add();
+    let is_replaced = |_: &World| load.roster()?.node(NodeId(dead)).is_none().then_some(());
+    world
+        .until("the dead node has left", CHANGE_TIMEOUT, is_replaced)
+        .await?;
+    land(world, &parties, &load, FREE_AGENT, "after the replacement").await?;
+    world.run(Duration::from_secs(5)).await?;
+    world.apply_fault(Fault::Kill(leader));
+    land(
+        world,
+        &parties,
+        &load,
+        FREE_AGENT,
+        "with the vote of the newcomer",
+    )
+    .await?;
+    settle(world, &load, &[dead]).await?;
+    Ok(load.counts())
+}
+
+/// People approve two admissions. The first one shows them the fingerprint of another key.
+async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure> {
+    for (number, shown_key) in [(1, 2), (2, 1)] {
+        let [mut agent, shown] =
+            [1, shown_key].map(|key| client(&world.stage.organism, number, key));
+        agent.admission_optional = Some(Box::new(admission(
+            world,
+            "agent",
+            agent.subject_id.as_str(),
+            &[shown.public_key],
+        )));
+        let (load, mut rng) = (load.clone(), world.seed.rng(&format!("admission {number}")));
+        let answer = run_outside(world, async move { load.admit(agent, &mut rng).await });
+        let is_admitted = world
+            .until("the admission ends", CHANGE_TIMEOUT, |_| answer())
+            .await?;
+        expect(is_admitted == (shown_key == 1), || {
+            format!("helper {number} is admitted: {is_admitted}")
+        })?;
+    }
+    Ok(())
+}
+
+/// People decide that a new node takes the place of a dead one.
+async fn join(world: &mut World, load: &Workload, dead: u64) -> Result<(), Failure> {
+    let number = world.nodes().end() + 1;
+    let node = world.stage.organism.newcomer(number);
+    let admission = AdmissionV1 {
+        address: Text::lossy(&clients_address(number)),
+        peer_address: Text::lossy(&peers_address(number)),
+        ..admission(
+            world,
+            "node",
+            node.name.as_str(),
+            &[node.log_key, node.cosigner_key, node.record_key],
+        )
+    };
+    let node = RosterNode {
+        admission_optional: Some(Box::new(admission)),
+        joining_optional: Some(JoiningV1 {
+            replaces_optional: Some(NodeId(dead)),
+        }),
+        ..node
+    };
+    let (load, mut rng) = (load.clone(), world.seed.rng("joining"));
+    let joined = run_outside(world, async move {
+        load.change_roster(RosterPayload::Join(node), &mut rng)
+            .await
+    });
+    world
+        .until("the newcomer is in the roster", CHANGE_TIMEOUT, |_| {
+            joined()
+        })
+        .await
+}
+
+/// An admission whose enrolment names these keys. The simulated world has no TLS.
+fn admission(world: &World, role: &str, name: &str, keys: &[PublicKey]) -> AdmissionV1 {
+    let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
+    let enrolment = format!(
+        r#"{{"role":"{role}","name":"{name}",{},"tls_key":""}}"#,
+        keys.join(",")
+    );
+    AdmissionV1 {
+        tls_key: Bytes::default(),
+        expires_at: world.stage.organism.genesis.created_at + DAY_MS,
+        enrolment: Bytes(enrolment.into_bytes()),
+        address: Text::default(),
+        peer_address: Text::default(),
+    }
+}

@@ -1,0 +1,241 @@
+//! Admissions with bad input, landings that persons decide, and a revoked gate, on a development organism. The good
+//! cases on a production organism are in `founding`.
+
+use redlatch_tests::cluster::STEP_TIMEOUT;
+use redlatch_tests::eventually;
+use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
+use redlatch_tests::process::Answer;
+use serde_json::Value;
+
+const REFUSED: i32 = 3;
+const UNAVAILABLE: i32 = 4;
+
+fn as_operator(organism: &Organism, line: &str) -> Answer {
+    organism.tool_as("operator", &[], &line.split(' ').collect::<Vec<_>>())
+}
+
+#[track_caller]
+fn done(organism: &Organism, line: &str) -> Value {
+    let answer = as_operator(organism, line);
+    answer.assert_exit(0, &[]);
+    answer.json()
+}
+
+/// The only intent that waits, once it is another one than `earlier`.
+fn waiting(organism: &Organism, earlier: &str) -> String {
+    eventually("one new intent waits", STEP_TIMEOUT, || {
+        let listed = done(organism, "intent list");
+        let intents = listed["intents"].as_array()?.iter();
+        let frozen: Vec<&Value> = intents.filter(|it| it["stage"] == "frozen").collect();
+        let [only] = frozen[..] else { return None };
+        only["intent"]
+            .as_str()
+            .filter(|it| *it != earlier)
+            .map(str::to_owned)
+    })
+}
+
+fn decline(organism: &Organism, intent: &str, reason: &str) {
+    for person in ["approver", "deputy"] {
+        organism
+            .tool_as(
+                person,
+                &[],
+                &["decline", intent, "--reason", reason, "--yes"],
+            )
+            .assert_exit(0, &[]);
+    }
+}
+
+#[test]
+fn an_admission_that_is_cut_off_declined_or_misplaced_leaves_nothing_half_done() {
+    let organism = Organism::start("admissions");
+    let (sam, zoe, file) = (
+        organism.path("sam"),
+        organism.path("zoe"),
+        organism.path("sam.admission"),
+    );
+    done(&organism, &format!("enrol agent sam --folder {sam}"));
+    let admit = format!("admit {sam}/sam.enrol --out {file}");
+    let cut_off = || {
+        as_operator(&organism, &format!("{admit} --wait 1"))
+            .assert_exit(UNAVAILABLE, &["continues with the same intent"])
+    };
+    cut_off();
+    let first = waiting(&organism, "");
+    decline(&organism, &first, "unknown");
+    assert!(!std::path::Path::new(&file).exists());
+    cut_off();
+    let second = waiting(&organism, &first);
+    organism.approve("approver", &second).assert_exit(0, &[]);
+
+    let admitted = as_operator(&organism, &admit);
+    admitted.assert_exit(0, &["admitted already"]);
+    let fingerprint = admitted.json()["fingerprint"]
+        .as_str()
+        .expect("a text")
+        .replace(' ', "");
+    let install = |folder: &str, fingerprint: &str| {
+        as_operator(
+            &organism,
+            &format!("install {file} --folder {folder} --fingerprint {fingerprint}"),
+        )
+    };
+    done(&organism, &format!("enrol agent sam --folder {zoe}"));
+    as_operator(&organism, &format!("admit {zoe}/sam.enrol"))
+        .assert_exit(REFUSED, &["has or had a party named sam"]);
+    install(&zoe, &fingerprint)
+        .assert_exit(REFUSED, &["the file admits the party with the fingerprint"]);
+    install(&sam, "0000").assert_exit(REFUSED, &["nothing was installed"]);
+    install(&sam, &fingerprint).assert_exit(0, &[]);
+
+    let other = organism.path("other");
+    done(&organism, &format!("init --dev {other}"));
+    std::fs::copy(
+        format!("{other}/genesis.cbor"),
+        format!("{sam}/genesis.cbor"),
+    )
+    .expect("writable");
+    std::fs::rename(format!("{sam}/admission"), format!("{sam}/bundle")).expect("writable");
+    install(&sam, &fingerprint).assert_exit(REFUSED, &["the file is for organism"]);
+}
+
+#[test]
+fn a_node_that_never_comes_stays_a_learner_until_it_is_removed() {
+    let organism = Organism::start("absent");
+    done(&organism, "admit n4 --new node --replaces n2");
+    let hints = organism.status()["hints"].to_string();
+    assert!(hints.contains("redlatch node remove n4"), "{hints}");
+    organism
+        .land(&organism.commit("first"), LAND_TIMEOUT_S)
+        .assert_exit(0, &[]);
+    organism.approve_command(&["node", "remove", "n4"]);
+    let nodes = done(&organism, "governance")["nodes"].to_string();
+    assert!(nodes.contains("n2") && !nodes.contains("n4"), "{nodes}");
+}
+
+#[test]
+fn a_waiting_landing_is_proposed_again_after_a_change_and_never_after_a_red() {
+    let organism = Organism::start("asking");
+    done(&organism, "admit sam --new agent");
+    let author = organism.author("sam");
+    let commit = author.commit("first");
+    let receipt = author.attest(&commit);
+    let ask = || {
+        author.land_with(
+            &[],
+            &commit,
+            600,
+            &["--ask", "--as", "sam", "--evidence", &receipt],
+        )
+    };
+    std::thread::scope(|scope| {
+        let landing = scope.spawn(ask);
+        let first = waiting(&organism, "");
+        done(&organism, "admit zoe --new runner");
+        let second = waiting(&organism, &first);
+        assert_eq!(
+            done(&organism, &format!("intent show {first}"))["state"],
+            "voided"
+        );
+        organism
+            .approve("approver", &first)
+            .assert_exit(REFUSED, &["epoch_fenced"]);
+        decline(&organism, &second, "too risky");
+        landing
+            .join()
+            .expect("it ends")
+            .assert_exit(REFUSED, &["too risky"]);
+
+        let landing = scope.spawn(ask);
+        let third = waiting(&organism, &second);
+        let earlier = done(&organism, &format!("intent show {third}"))["earlier"].to_string();
+        assert!(
+            earlier.contains("declined by deputy: too risky"),
+            "{earlier}"
+        );
+        done(
+            &organism,
+            "red raise --scope repository:other --reason drill",
+        );
+        let stopped = landing.join().expect("it ends");
+        stopped.assert_exit(REFUSED, &[]);
+        assert!(
+            !stopped.err.contains("proposing the landing again"),
+            "{stopped:#?}"
+        );
+    });
+    organism.wait_until_stops_end("after the RED");
+    organism
+        .land(&organism.commit("elsewhere"), LAND_TIMEOUT_S)
+        .assert_exit(0, &[]);
+}
+
+#[test]
+fn a_revoked_gate_still_undoes_a_landing_and_reads_no_journal() {
+    let organism = Organism::start("revoked-gate");
+    let first = organism.commit("first");
+    organism.land(&first, LAND_TIMEOUT_S).assert_exit(0, &[]);
+    let landed = organism
+        .land(&organism.commit("second"), LAND_TIMEOUT_S)
+        .json();
+    organism.propose_and_approve(&["subject", "revoke", "gate"]);
+    let intent = landed["intent"].as_str().expect("it has landed");
+    done(
+        &organism,
+        &format!("red raise --scope intent:{intent} --reason leak --verb rollback"),
+    );
+    organism.wait_until_stops_end("after the RED");
+    eventually("the gate has reported the rollback", STEP_TIMEOUT, || {
+        organism.reconcile();
+        (organism.status()["rollbacks"][0]["state"] == "done").then_some(())
+    });
+    assert_eq!(organism.head(), Some(first));
+    organism
+        .tool_as("gate", &[], &["journal", "tail", "--from", "0"])
+        .assert_exit(REFUSED, &["gate is revoked"]);
+}
+
+#[test]
+fn warns_of_a_grant_that_runs_out() {
+    let organism = Organism::start("renewal");
+    let file = organism.file("drills.txt", "100 drills");
+    let renew = |budget| {
+        organism.propose_and_approve(&[
+            "grant",
+            "renew",
+            "agent",
+            "--budget",
+            budget,
+            "--dataset",
+            &file,
+            "--rollback-plan",
+            &file,
+        ])
+    };
+    let is_warned = || {
+        let in_status = organism.status()["hints"]
+            .to_string()
+            .contains("propose grant renew");
+        [
+            in_status,
+            organism.metric("n1", "redlatch_grants_running_out_count") > 0.0,
+        ]
+    };
+    renew("1");
+    organism
+        .land(&organism.commit("first"), LAND_TIMEOUT_S)
+        .assert_exit(0, &[]);
+    eventually("status and metrics warn", STEP_TIMEOUT, || {
+        (is_warned() == [true; 2]).then_some(())
+    });
+    let second = organism.commit("second");
+    organism
+        .land(&second, LAND_TIMEOUT_S)
+        .assert_exit(REFUSED, &["budget_exceeded", "propose grant renew"]);
+    renew("50");
+    eventually("the warnings end", STEP_TIMEOUT, || {
+        (is_warned() == [false; 2]).then_some(())
+    });
+    organism.land(&second, LAND_TIMEOUT_S).assert_exit(0, &[]);
+}
