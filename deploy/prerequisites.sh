@@ -17,7 +17,7 @@ if [ "${1:-}" = --tests ]; then
 fi
 if [ "$needs_tests" = true ] || [ "${1:-}" = --chaos ]; then
     needs_faults=true
-    packages="$packages iproute2 nftables libfaketime strace vde-wirefilter vdeplug"
+    packages="$packages iproute2 nftables xz-utils libfaketime strace vde-wirefilter vdeplug"
 fi
 install_line="apt-get install -y $packages"
 

@@ -150,6 +150,22 @@ fn a_killed_leader_is_replaced_and_nothing_acknowledged_is_lost() {
 }
 
 #[test]
+fn a_leader_that_is_asked_to_stop_hands_over_first() {
+    let mut cluster = Cluster::start("handover");
+    // A leader stops without a handover if no follower answers in time.
+    eventually("a leader hands over", STEP_TIMEOUT, || {
+        let leader = cluster.leader();
+        let process = cluster.process(&leader);
+        process.signal(rustix::process::Signal::TERM);
+        assert_eq!(process.wait("the leader stops").code(), Some(0));
+        let has_handed_over = process.output().contains("this leader stops: handing over");
+        cluster.start_node(&leader);
+        has_handed_over.then_some(())
+    });
+    cluster.freeze("refs/heads/next");
+}
+
+#[test]
 fn a_resumed_leader_does_not_answer_from_stale_state() {
     let mut cluster = Cluster::start("sleeping-leader");
     let caller = Caller::of(&cluster, "clients/agent");

@@ -5,6 +5,7 @@
 //! [`second_month`].
 
 mod second_month;
+mod upgrade;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -84,33 +84,33 @@ fn a_change_voids_the_intents_that_wait(organism: &Organism) {
     let commit = organism.commit("voided");
     let (landed, queued) = std::thread::scope(|scope| {
         let landing = scope.spawn(|| organism.land(&commit, LAND_TIMEOUT_S));
-        intent_awaiting_approval(organism);
+        let first = intent_awaiting_approval(organism);
         let queued = organism.propose(&["subject", "revoke", "runner"]);
         let key = organism.new_key("sam");
         let enrol = ["subject", "enrol", "sam", "--kind", "agent", "--key", &key];
         organism.propose_and_approve(&[&enrol[..], &["--scope", "demo"]].concat());
+        let again = eventually("the landing is proposed again", STEP_TIMEOUT, || {
+            let listed = organism.tool(&["-o", "json", "intent", "list"]).json();
+            let waiting = listed["intents"].as_array()?.iter().find(|it| {
+                it["stage"] == "frozen" && it["intent"] != *first && it["intent"] != *queued
+            })?;
+            waiting["intent"].as_str().map(str::to_owned)
+        });
+        organism.approve("approver", &again).assert_exit(0, &[]);
         (landing.join().expect("the task must end"), queued)
     });
-    let words = [
-        "sentinel_required",
-        "ended the epoch",
-        "propose the action again",
-    ];
-    landed.assert_exit(REFUSED, &words);
+    landed.assert_exit(0, &["proposing the landing again"]);
     let approved = organism.approve("approver", &queued);
-    approved.assert_exit(REFUSED, &words);
+    approved.assert_exit(REFUSED, &["epoch_fenced", "propose the action again"]);
     assert!(!approved.err.contains("approval accepted"), "{approved:#?}");
     let shown = organism.tool(&["intent", "show", &queued]).out;
-    assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
+    assert!(shown.contains("voided: another change"), "{shown}");
     assert!(!shown.contains("redlatch approve"), "{shown}");
     // The node that answers may be behind.
-    eventually("only the void intent is listed", STEP_TIMEOUT, || {
+    eventually("the voided intent is not listed", STEP_TIMEOUT, || {
         let listed = organism.tool(&["-o", "json", "intent", "list"]);
-        let intents = listed.json()["intents"].as_array()?.clone();
-        let is_void = intents.len() == 1 && intents[0]["stage"] == "void";
-        (is_void && !listed.err.contains("next:")).then_some(())
+        (listed.code == Some(0) && !listed.out.contains(&queued)).then_some(())
     });
-    land_with_approval(organism, &commit);
 }
 
 #[test]

@@ -218,7 +218,7 @@ fn finish_second_mission(organism: &Organism) {
 }
 
 /// The journal has a replaced node, three REDs with resets, two acts of the root, a revoked agent
-/// and passkeys. The organism's certificates expire, so the test starts no process.
+/// and passkeys. `founding::upgrade` starts its processes.
 #[test]
 fn reads_the_production_organism_of_the_second_release() {
     let folder = unpack("7760cd70/production.tar.gz");

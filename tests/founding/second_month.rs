@@ -71,7 +71,7 @@ impl Story {
     }
 
     /// Enrols a party, and sends its file to Olga. Returns its fingerprint.
-    fn enrol_newcomer(&self, machine: &str, command: &str, file: &Path) -> String {
+    pub(super) fn enrol_newcomer(&self, machine: &str, command: &str, file: &Path) -> String {
         let shown = self.types(machine, command);
         self.send(
             file,
@@ -83,7 +83,7 @@ impl Story {
 
     /// Olga admits a party whose fingerprint Anna sees, and sends the file back. Returns the option for `install`.
     #[track_caller]
-    fn admit(
+    pub(super) fn admit(
         &self,
         page: &Page<'_>,
         (name, machine): (&str, &str),
@@ -108,7 +108,7 @@ impl Story {
         fingerprint_option(&admit.output())
     }
 
-    fn own_file(&self, name: &str) -> PathBuf {
+    pub(super) fn own_file(&self, name: &str) -> PathBuf {
         self.machines[name]
             .home()
             .join(format!("redlatch/{name}.enrol"))
@@ -156,7 +156,6 @@ impl Story {
         landing.output()
     }
 
-    
     fn add_person(&self, page: &Page<'_>) {
         let seen = self.enrol_newcomer(
             "cleo",
@@ -174,7 +173,7 @@ impl Story {
             "redlatch install cleo.admission --folder ~/redlatch",
             &fingerprint,
         );
-        }
+    }
 
     fn add_repository(&self, page: &Page<'_>, robin: &Machine, ci: &Machine) {
         self.machines[GIT].done(&format!("git init -q --bare --template= {WEB}"));
@@ -326,8 +325,11 @@ impl Story {
             "--yes",
         );
         self.running.remove("n4");
-// The sentinel has stored Cleo's admission, so her stop needs no node.
-self.types("cleo", "redlatch red raise --scope repository:web --reason 'no node runs'");
+        // The sentinel has stored Cleo's admission, so her stop needs no node.
+        self.types(
+            "cleo",
+            "redlatch red raise --scope repository:web --reason 'no node runs'",
+        );
         for name in ["n1", "n3", "n4"] {
             self.send(
                 &self.machines[VAULT].home().join("act.signed"),
@@ -365,7 +367,8 @@ self.types("cleo", "redlatch red raise --scope repository:web --reason 'no node 
             }
             let status = self.ask("status");
             let is_complete = self.ask("red show")["outbox"]["open"] == json!([]);
-(status["history"] == "1" && status["stop_path_proven"] == true && is_complete).then_some(())
+            (status["history"] == "1" && status["stop_path_proven"] == true && is_complete)
+                .then_some(())
         });
         self.decide(page, "redlatch propose reset --cause recovered");
         self.decide(page, &format!("redlatch propose grant restore {FILES}"));

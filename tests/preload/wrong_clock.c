@@ -5,7 +5,7 @@
  *     WRONG_CLOCK=/path/to/flag LD_PRELOAD=./wrong_clock.so program
  *
  * The clock is wrong while the file with the name WRONG_CLOCK exists. Clocks that only measure how
- * long something takes are always right.
+ * long something takes are always right. CLOCK_SHIFT moves the clock by so many seconds, for good.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -28,6 +28,7 @@ static int is_wrong(void)
 int clock_gettime(clockid_t clock, struct timespec *now)
 {
 	static int (*real)(clockid_t, struct timespec *);
+	const char *shift = getenv("CLOCK_SHIFT");
 	int result;
 
 	if (real == NULL)
@@ -35,5 +36,7 @@ int clock_gettime(clockid_t clock, struct timespec *now)
 	result = real(clock, now);
 	if (result == 0 && clock == CLOCK_REALTIME && is_wrong())
 		now->tv_sec += AHEAD_SECONDS;
+	if (result == 0 && clock == CLOCK_REALTIME && shift != NULL)
+		now->tv_sec += atol(shift);
 	return result;
 }

@@ -13,9 +13,10 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::SystemTime;
 
 use crate::browser::Browser;
-use crate::process::{Answer, Process, command};
+use crate::process::{Answer, Process, command, preload};
 use crate::{StateFolder, binary};
 
 /// The tools that make namespaces, each with its Debian package.
@@ -110,6 +111,8 @@ pub enum Link {
 pub struct Network {
     people: Namespace,
     hosts: Vec<String>,
+    /// Variables of every command.
+    variables: Vec<(&'static str, String)>,
     /// Must be dropped last.
     folder: StateFolder,
 }
@@ -119,6 +122,7 @@ pub struct Machine {
     name: String,
     namespace: Namespace,
     tree: PathBuf,
+    variables: Vec<(&'static str, String)>,
 }
 
 impl Network {
@@ -146,8 +150,25 @@ impl Network {
         Network {
             people: Namespace::make(unshare, MAKE_NETWORK, &[&shared, PEOPLE]),
             hosts: hosts.iter().map(|it| (*it).to_owned()).collect(),
+            variables: Vec::new(),
             folder,
         }
+    }
+
+    /// Sets the clocks of all later machines to this time, in seconds since 1970. They run on from there.
+    pub fn set_clocks(&mut self, time: i64) {
+        let library = preload("wrong_clock", self.folder.path())
+            .display()
+            .to_string();
+        let now = SystemTime::UNIX_EPOCH
+            .elapsed()
+            .expect("after 1970")
+            .as_secs()
+            .cast_signed();
+        self.variables = vec![
+            ("LD_PRELOAD", library),
+            ("CLOCK_SHIFT", (time - now).to_string()),
+        ];
     }
 
     /// Starts a machine with empty folders.
@@ -182,6 +203,7 @@ impl Network {
             name: name.to_owned(),
             namespace,
             tree,
+            variables: self.variables.clone(),
         };
         if link == Link::Host {
             self.connect(&machine);
@@ -250,6 +272,7 @@ impl Machine {
         if client.exists() {
             shell.env("REDLATCH_CONFIG", client);
         }
+        shell.envs(self.variables.clone());
         shell.env("GIT_CONFIG_NOSYSTEM", "1");
         shell.env("GIT_SSH_COMMAND", SSH);
         shell.args(["sh", "-c", &format!("cd && {line}")]);

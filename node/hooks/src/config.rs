@@ -130,11 +130,7 @@ impl LoadedGate {
             ));
         }
         let policy = setup::read_policy(&config.policy)?;
-        let stage = match genesis.kind {
-            OrganismKind::Production => Stage::Production,
-            OrganismKind::Development => Stage::Development,
-        };
-        check_policy(policy.origin(), organism, stage)?;
+        check_policy(policy.origin(), organism, stage_of(&genesis))?;
         let key = keys::load_key(&config.signing_key)?;
         let repository = Name::new(&config.repository)
             .map_err(|error| gate_config_error(&format!("repository: {error}")))?;
@@ -310,6 +306,13 @@ pub(super) fn read(path: &Path) -> Result<GateConfig, Failure> {
         ));
     }
     Ok(config)
+}
+
+fn stage_of(genesis: &GenesisV1) -> Stage {
+    match genesis.kind {
+        OrganismKind::Production => Stage::Production,
+        OrganismKind::Development => Stage::Development,
+    }
 }
 
 #[cfg(test)]

@@ -281,26 +281,28 @@ impl InForceV1 {
             GovernanceChange::RootAct(act, envelope) => self.apply_root_act(act, envelope)?,
         };
         self.next = position.saturating_add(1);
-        if event.recovery().is_some() {
+        if applied == Applied::Root {
+            self.after_root_act(event.recovery(), position);
+        }
+        Ok(applied)
+    }
+
+    fn after_root_act(&mut self, recovery: Option<&RecoveryV1>, position: u64) {
+        if recovery.is_some() {
             // The new history uses the positions of the lost leaves again.
             self.admitted
                 .values_mut()
                 .for_each(|it| it.position = it.position.min(position));
         }
-        // If a later epoch was published, it already includes this act.
-        if applied == Applied::Root && position >= self.epoch_next {
-            match event.recovery() {
-                Some(recovery) => {
-                    let last = AutonomyEpoch(recovery.last_number);
-                    self.set_published_epoch(last.next(), position);
-                }
-                None => {
-                    self.autonomy_epoch = self.autonomy_epoch.next();
-                    self.acts_since.push(position);
-                }
+        match recovery {
+            // A later epoch was published, which already includes this act.
+            _ if position < self.epoch_next => {}
+            Some(it) => self.set_published_epoch(AutonomyEpoch(it.last_number).next(), position),
+            None => {
+                self.autonomy_epoch = self.autonomy_epoch.next();
+                self.acts_since.push(position);
             }
         }
-        Ok(applied)
     }
 
     /// Sets the published epoch, and adds one for each act of the root after it.

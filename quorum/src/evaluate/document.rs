@@ -204,14 +204,7 @@ fn payload(it: &ActionPayload) -> Value {
             }
             KeyPayload::Revoke(old) => json!({ "revoke": { "key_id": text(old) } }),
         },
-        ActionPayload::RosterChange(it) => match &**it {
-            RosterPayload::Join(it) => json!({ "join": node(it) }),
-            RosterPayload::Promote(it) => json!({ "promote": { "node_id": text(it) } }),
-            RosterPayload::Remove(it) => json!({ "remove": { "node_id": text(it) } }),
-            RosterPayload::Readmit(node, it) => {
-                json!({ "readmit": { "node_id": text(node), "admission": admission(it) } })
-            }
-        },
+        ActionPayload::RosterChange(it) => roster_change(it),
         ActionPayload::VerifierSetChange(it) => json!({ "verifiers": list(verifier)(it) }),
         ActionPayload::ResetFrozen(it) => fields!(
             it,
@@ -552,6 +545,17 @@ fn restored(it: &RestoredGrant) -> Value {
             tier: text,
         }
     )
+}
+
+fn roster_change(it: &RosterPayload) -> Value {
+    match it {
+        RosterPayload::Join(it) => json!({ "join": node(it) }),
+        RosterPayload::Promote(it) => json!({ "promote": { "node_id": text(it) } }),
+        RosterPayload::Remove(it) => json!({ "remove": { "node_id": text(it) } }),
+        RosterPayload::Readmit(node, it) => {
+            json!({ "readmit": { "node_id": text(node), "admission": admission(it) } })
+        }
+    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,9 @@
 //! Apply writes the index beside the leaves, and the API reads it. `decide` never reads it.
 
 use redlatch_types::event::{Event, Origination};
-use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1};
+use redlatch_types::records::{
+    MissionBasis, MissionChange, MissionEventV1, SovereignActionIntentV1,
+};
 use redlatch_types::{
     CapabilityId, Digest, EventId, IntentDigest, LatchNumber, MarkerNumber, MissionNumber,
     SubjectId, TickNumber, TransactionId,
@@ -93,14 +95,7 @@ impl IndexKey {
         match event {
             Event::Bootstrapped(..) => vec![IndexKey::Genesis],
             Event::Ticked(n, ..) => vec![IndexKey::Tick(*n)],
-            Event::Frozen(d, _, intent, o) => {
-                let land = intent.payload.land();
-                let candidate = land.map(|it| IndexKey::Candidate(it.candidate_digest(), *d));
-                [IndexKey::Frozen(*d), origin(o)]
-                    .into_iter()
-                    .chain(candidate)
-                    .collect()
-            }
+            Event::Frozen(d, _, intent, o) => of_freeze(*d, intent, o),
             Event::Authorized(a) => vec![
                 IndexKey::Authorized(a.decision.binding.intent_digest),
                 IndexKey::Capability(a.capability_id),
@@ -178,4 +173,17 @@ fn of_mission(event: &MissionEventV1) -> Vec<IndexKey> {
 /// The key of the client's command that an event answers.
 fn origin(origination: &Origination) -> IndexKey {
     IndexKey::Origin(origination.subject_id.clone(), origination.event_id)
+}
+
+fn of_freeze(
+    digest: IntentDigest,
+    intent: &SovereignActionIntentV1,
+    by: &Origination,
+) -> Vec<IndexKey> {
+    let land = intent.payload.land();
+    let candidate = land.map(|it| IndexKey::Candidate(it.candidate_digest(), digest));
+    [IndexKey::Frozen(digest), origin(by)]
+        .into_iter()
+        .chain(candidate)
+        .collect()
 }

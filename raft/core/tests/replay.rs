@@ -98,6 +98,7 @@ fn every_kind_of_event_occurs_in_a_replayed_journal() {
         full_history(),
         governed_history(),
         mission_history(),
+        admission_history(),
     ] {
         assert_replays(&world);
         replayed.extend(world.leaves.iter().map(|leaf| kind_of(leaf)));

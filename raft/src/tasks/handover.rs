@@ -41,7 +41,7 @@ pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft) {
         if !leads() || shared.is_fit().await || Bug::UnfitLeaderStays.planted() {
             continue;
         }
-        let Some(successor) = fit_follower(shared, raft).await else {
+        let Some((successor, true)) = best_follower(shared, raft).await else {
             continue;
         };
         // An outage may have ended between the two probes.
@@ -55,7 +55,7 @@ pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft) {
 /// Gives the lead to a voter before this node stops. The others need not wait until they miss it.
 pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft) {
     let handing_over = async {
-        if let Some(successor) = fit_follower(shared, raft).await {
+        if let Some((successor, _)) = best_follower(shared, raft).await {
             tracing::info!(successor, "this leader stops: handing over");
             hand_over(shared, raft, Some(successor)).await;
         }
@@ -77,18 +77,22 @@ pub(crate) fn caught_up<E: Engine>(
     })
 }
 
-/// The first voter that has caught up and says that it is fit.
-async fn fit_follower<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Option<u64> {
+/// A voter that has caught up and answers, and whether it is fit. A fit one is preferred.
+async fn best_follower<E: Engine>(shared: &Shared<E>, raft: &Raft) -> Option<(u64, bool)> {
     let voters = shared.seats().voters;
     let mut calls = FuturesUnordered::new();
     for peer in caught_up(shared, raft).filter(|it| voters.contains(it)) {
         calls.push(async move { (peer, ask_fitness(shared, peer).await) });
     }
-    loop {
-        if let (peer, Ok(true)) = calls.next().await? {
-            return Some(peer);
+    let mut unfit = None;
+    while let Some((peer, answer)) = calls.next().await {
+        match answer {
+            Ok(true) => return Some((peer, true)),
+            Ok(false) => unfit = Some((peer, false)),
+            Err(_) => {}
         }
     }
+    unfit
 }
 
 async fn ask_fitness<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<bool, Status> {

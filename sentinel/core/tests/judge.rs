@@ -247,12 +247,12 @@ fn each_limit_withholds_with_a_reason() {
 fn allows_the_branches_of_a_repository_once_its_addition_is_proven() {
     for (added, reference, expected) in [
         ("repo", MAIN, Some(Verdict::Green)),
-        ("repo", "refs/tags/v1", Some(Verdict::Withheld)),
+        ("repo", "refs/heads/topic", Some(Verdict::Withheld)),
         ("web", MAIN, None),
     ] {
         let allowed = AllowedOrAdded {
             scopes: Vec::new(),
-            ref_prefixes: vec![Text::lossy("refs/heads/")],
+            ref_prefixes: vec![Text::lossy(MAIN)],
             repositories: BTreeSet::from([id(added)]),
         };
         let mut bench = Bench::new(Rules {
@@ -290,7 +290,7 @@ fn a_rule_about_a_part_of_an_admission_covers_the_whole() {
         };
         let admit = AdmitPayload {
             subject,
-            human_keys: vec![redlatch_kit::journal::human_key("cleo", 202)],
+            human_keys: vec![redlatch_kit::journal::human_key("cleo", 83)],
             grant_optional: None,
         };
         bench

@@ -6,12 +6,16 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::future::join_all;
 use redlatch_client::Failure;
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::rosters;
 use redlatch_link::transport::{Credentials, Dialer, Service, Tls};
-use redlatch_link::{Role, setup};
+use redlatch_link::{PeerIdentity, Role, setup, world};
+use redlatch_proto::v1::ChainRequest;
+use redlatch_proto::v1::peer_client::PeerClient;
+use redlatch_types::receipt::Receipt;
 use redlatch_types::roster_chain::RosterChain;
 use serde_json::Value;
 
@@ -252,20 +256,33 @@ impl Configuration {
         called
     }
 
-    /// The rosters, as far as a node proves them. A node is asked itself, because it knows only the peer ports of others.
+    /// The rosters, as far as the nodes prove them.
     async fn rosters(&self, credentials: &Credentials) -> Option<RosterChain> {
         let genesis = setup::read_genesis(&self.file("genesis")?).ok()?;
         let mut chain = RosterChain::of_genesis(genesis.record()).ok()?;
-        let nodes = match self.content["listen"]["clients"].as_str() {
-            Some(own) => {
-                BTreeMap::from([(credentials.identity().name.to_string(), own.to_owned())])
-            }
-            None => serde_json::from_value(self.content["nodes"].clone()).ok()?,
-        };
         let dialer = Dialer::new(credentials.clone());
-        rosters::follow(&dialer, &nodes, &mut chain, ROSTER_TIMEOUT)
-            .await
-            .ok()?;
+        let addresses =
+            |key: &str| serde_json::from_value(self.content[key].clone()).unwrap_or_default();
+        if credentials.identity().role != Role::Node {
+            rosters::follow(&dialer, &addresses("nodes"), &mut chain, ROSTER_TIMEOUT)
+                .await
+                .ok()?;
+            return Some(chain);
+        }
+        let peers = credentials
+            .directory()
+            .addresses(Service::Peer, &addresses("peers"));
+        let answers = join_all(
+            peers
+                .iter()
+                .map(|(name, address)| links_of_peer(&dialer, name, address)),
+        )
+        .await;
+        for link in answers.into_iter().flatten().flatten() {
+            // An unproven link changes nothing.
+            let _ = Receipt::parse(&link).map(|it| chain.add_link(&it));
+        }
+        credentials.directory().learn_roster(chain.roster());
         Some(chain)
     }
 
@@ -275,6 +292,15 @@ impl Configuration {
         let holder = holders.find(|(of, _)| *of == role.as_str());
         holder.map_or(role.as_str(), |(_, name)| name).to_owned()
     }
+}
+
+/// The proofs of the roster changes, as one node shows them to another.
+async fn links_of_peer(dialer: &Dialer, name: &str, address: &str) -> Option<Vec<Vec<u8>>> {
+    let peer = PeerIdentity::new(dialer.identity().organism, Role::Node, name).ok()?;
+    let link = dialer.channel(address, &peer).ok()?;
+    let mut client = PeerClient::with_interceptor(link.channel(), link.interceptor());
+    let answer = world::timeout(ROSTER_TIMEOUT, client.chain(ChainRequest::default())).await;
+    Some(answer.ok()?.ok()?.into_inner().links)
 }
 
 /// Resolves a path in a configuration file.

@@ -306,17 +306,7 @@ pub(crate) fn print(
                 config::print(&stops::actuator(files, addresses, listen))?,
             )
         }
-        PartyRole::Gate => {
-            let client = client(files, addresses);
-            let text = with_checksum(&config::print(&client)?);
-            // Several gates may share a host.
-            let port = port::GATE_DIAGNOSTICS.saturating_add(around.number.try_into().unwrap_or(0));
-            let gate = gate(client, candidates(around, host)?.repository, local(port));
-            return Ok(vec![
-                ("client.toml", text),
-                ("gate.toml", with_checksum(&config::print(&gate)?)),
-            ]);
-        }
+        PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
         PartyRole::Agent | PartyRole::Runner | PartyRole::Person => {
             let made = ClientConfig {
@@ -327,6 +317,24 @@ pub(crate) fn print(
         }
     };
     Ok(vec![(file, with_checksum(&text))])
+}
+
+fn print_gate(
+    client: ClientConfig,
+    around: &Surroundings<'_>,
+    host: &HostSettings,
+) -> Result<Vec<(&'static str, String)>, Failure> {
+    let text = with_checksum(&config::print(&client)?);
+    // Several gates may share a host.
+    let port = port::GATE_DIAGNOSTICS.saturating_add(around.number.try_into().unwrap_or(0));
+    let diagnostics = host
+        .diagnostics
+        .unwrap_or((Ipv4Addr::LOCALHOST, port).into());
+    let gate = gate(client, candidates(around, host)?.repository, diagnostics);
+    Ok(vec![
+        ("client.toml", text),
+        ("gate.toml", with_checksum(&config::print(&gate)?)),
+    ])
 }
 
 /// The files of a party, relative to the folder of its configuration.

@@ -41,6 +41,7 @@ const WITHHELD: &str = "the sentinel withholds GREEN";
 const SENTINEL_SILENT: &str = "the sentinel does not answer, or cannot judge yet";
 const STOP_PATH_UNTESTED: &str = "the stop path has no recent successful test";
 const OFFLINE: &str = "too many verifiers are offline";
+const ROSTER_CHANGED: &str = "the nodes or the verifiers have changed during the ballot";
 /// The cause if a policy decides, and the evidence does not satisfy it.
 pub(crate) const RECEIPTS_MISSING: &str =
     "a policy decides, and the evidence lacks a gate receipt that its clause requires";
@@ -106,7 +107,7 @@ const HINTS: [(&str, &str); 17] = [
 pub(crate) enum Prospect {
     /// It commits once the obstacle is gone.
     Waiting,
-    /// An outage has ended its ballot. The same proposal can succeed as a new intent.
+    /// An outage or a new roster has ended its ballot. The same proposal can succeed as a new intent.
     Interrupted,
     /// It never commits.
     Over,
@@ -235,6 +236,7 @@ impl Observation<'_> {
             {
                 self.missing_votes()
             }
+            Ok(Refusal::StaleRoster) => (ROSTER_CHANGED.to_owned(), self.or(Prospect::Interrupted)),
             Ok(refusal) if is_permanent(refusal) => return Some(Cause::of_refusal(refusal)),
             Ok(refusal) => (usual_cause(refusal).to_owned(), self.or(Prospect::Over)),
             Err(_) => (String::new(), self.or(Prospect::Over)),

@@ -4,7 +4,7 @@ use redlatch_journal::summary;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
     AbortReason, AuthorityVariant, CommitMarkerV1, OutcomeKind, PositiveAuthorityTransactionV1,
-    SovereignActionIntentV1, WithdrawalV1,
+    ResourceRef, SovereignActionIntentV1, WithdrawalV1,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
@@ -186,20 +186,7 @@ impl IntentOutcome {
             IntentOutcome::Withheld => {
                 "committed, but a stop came first: it was not carried out".to_owned()
             }
-            IntentOutcome::Ended(outcome, head) => {
-                let head = summary::head(head);
-                match outcome {
-                    OutcomeKind::Done => format!("{resource} is at {head}"),
-                    OutcomeKind::Failed => {
-                        format!(
-                            "{executor} reports that the effect did not happen; {resource} is at {head}"
-                        )
-                    }
-                    OutcomeKind::OutcomeUnknown => {
-                        format!("{executor} does not know whether the effect happened")
-                    }
-                }
-            }
+            IntentOutcome::Ended(outcome, head) => ended(*outcome, head, executor, &resource),
             IntentOutcome::Undoing(None) => {
                 format!("a stop came after the effect; {executor} must undo it")
             }
@@ -278,6 +265,20 @@ impl IntentOutcome {
             | IntentOutcome::Claimed
             | IntentOutcome::Committed(_)
             | IntentOutcome::Prepared => None,
+        }
+    }
+}
+
+/// What an executor has reported.
+fn ended(outcome: OutcomeKind, head: &Bytes, executor: &str, resource: &ResourceRef) -> String {
+    let head = summary::head(head);
+    match outcome {
+        OutcomeKind::Done => format!("{resource} is at {head}"),
+        OutcomeKind::Failed => {
+            format!("{executor} reports that the effect did not happen; {resource} is at {head}")
+        }
+        OutcomeKind::OutcomeUnknown => {
+            format!("{executor} does not know whether the effect happened")
         }
     }
 }

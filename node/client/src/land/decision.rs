@@ -240,8 +240,8 @@ fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> F
     let hint = match refusal {
         Refusal::StaleHead => return Cause::over(refusal, BRANCH_MOVED).failure(),
         Refusal::Unauthorized if !has_authority => {
-            "no grant reaches this landing: add --ask, and persons decide it. To land alone it takes tier A3, and a reset \
-             lowers grants to tier A0; see redlatch governance"
+            "no grant reaches this landing: add --ask, and persons decide it. Landing alone needs tier A3, and a reset \
+             lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant promote"
         }
         Refusal::Unauthorized if for_mission => {
             "only the mission's agent lands for it (redlatch mission show), through a gate of this repository"
@@ -359,7 +359,7 @@ mod tests {
     fn a_refused_freeze_names_the_option_or_command_that_helps() {
         for (refusal, for_mission, has_grant, part) in [
             (Refusal::UnknownMission, false, true, "--mission"),
-            (Refusal::Unauthorized, false, false, "grant promote"),
+            (Refusal::Unauthorized, false, false, "--ask"),
             (Refusal::Unauthorized, true, true, "mission's agent"),
             (Refusal::Unauthorized, false, true, "--executor"),
             (Refusal::LimitExceeded, false, true, "intent withdraw"),

@@ -267,7 +267,7 @@ mod tests {
     fn an_objection_comes_first_and_cannot_add_markup() {
         let report = r#"{
             "intent": "", "state": "undecided", "summary": "", "action": "land", "resource": "", "change": "",
-            "proposer": "agent", "executor": null, "missing": [], "next": null, "leaves": [],
+            "proposer": "agent", "executor": null, "missing": [], "next": null, "leaves": [], "earlier": [],
             "decision": {
                 "decided_by": "HUMAN", "proven": false, "sentinel": { "verdict": null, "reason": "" }, "votes": [],
                 "signers": [], "approvers": [], "clauses": [], "refusal": null, "notes": []

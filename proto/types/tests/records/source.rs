@@ -33,7 +33,7 @@ impl Sources {
                 sources.add(&std::fs::read_to_string(path).unwrap(), true, true);
             }
         }
-        for file in ["mandate", "event", "command", "sign"] {
+        for file in ["mandate", "event", "event/reply", "command", "sign"] {
             let path = root().join(format!("proto/types/src/{file}.rs"));
             sources.add(&std::fs::read_to_string(path).unwrap(), false, true);
         }

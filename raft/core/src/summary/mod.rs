@@ -70,24 +70,7 @@ pub fn what(payload: &ActionPayload) -> String {
             format!("{} {}", mode.mode, start_text(mode.activates_at))
         }
         ActionPayload::GrantChange(change) => grant(change),
-        ActionPayload::SubjectChange(change) => match &**change {
-            SubjectPayload::Enrol(s) => format!("enrol {} with key {}", s.subject_id, s.public_key),
-            SubjectPayload::Rotate(s) if s.admission_optional.is_some() => {
-                format!("renew the admission of {}", s.subject_id)
-            }
-            SubjectPayload::Rotate(s) => {
-                format!("give {} the key {}", s.subject_id, s.public_key)
-            }
-            SubjectPayload::Revoke(subject) => format!("revoke {subject}"),
-            SubjectPayload::Admit(it) => format!(
-                "admit {} as {}",
-                it.subject.subject_id, it.subject.actor_kind
-            ),
-            SubjectPayload::AddRepository(it) => format!(
-                "add repository {} with gate {}",
-                it.repository.name, it.gate.subject_id
-            ),
-        },
+        ActionPayload::SubjectChange(change) => subject_change(change),
         ActionPayload::KeyChange(change) => match &**change {
             KeyPayload::Enrol(key) => {
                 format!(
@@ -178,5 +161,26 @@ fn grant(change: &GrantPayload) -> String {
                 .map(|it| format!("{} to {}", it.subject_id, it.tier));
             format!("restore {}", tiers.collect::<Vec<_>>().join(", "))
         }
+    }
+}
+
+fn subject_change(change: &SubjectPayload) -> String {
+    match change {
+        SubjectPayload::Enrol(s) => format!("enrol {} with key {}", s.subject_id, s.public_key),
+        SubjectPayload::Rotate(s) if s.admission_optional.is_some() => {
+            format!("renew the admission of {}", s.subject_id)
+        }
+        SubjectPayload::Rotate(s) => {
+            format!("give {} the key {}", s.subject_id, s.public_key)
+        }
+        SubjectPayload::Revoke(subject) => format!("revoke {subject}"),
+        SubjectPayload::Admit(it) => format!(
+            "admit {} as {}",
+            it.subject.subject_id, it.subject.actor_kind
+        ),
+        SubjectPayload::AddRepository(it) => format!(
+            "add repository {} with gate {}",
+            it.repository.name, it.gate.subject_id
+        ),
     }
 }

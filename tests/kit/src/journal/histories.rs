@@ -1,4 +1,4 @@
-//! Three histories that together contain every kind of event.
+//! Four histories that together contain every kind of event.
 
 use redlatch_journal::replay::decide_again;
 use redlatch_types::command::RawCommand;
@@ -195,6 +195,36 @@ pub fn mission_history() -> World {
     let draft = world.propose_mission(brief());
     world.act(draft, MissionActV1::Cancel);
     world.confirm_records(1);
+    world
+}
+
+/// A history in which persons add a repository, which voids a waiting landing.
+pub fn admission_history() -> World {
+    let mut world = World::with_proven_stop_path(limits::ADMISSION_LEVEL);
+    world.freeze_landing(MAIN, NO_COMMIT, 7);
+    let gate = ClientIdentityV1 {
+        actor_kind: ActorKind::Gate,
+        scopes: vec![id("web")],
+        admission_optional: Some(admission(
+            "gate",
+            "web-gate",
+            &[key(201).public_key()],
+            START + limits::DAY_MS,
+        )),
+        ..new_subject("web-gate", 201)
+    };
+    let repository = RepositoryV1 {
+        name: id("web"),
+        url: Text::lossy("https://git.example/web.git"),
+    };
+    let added = RepositoryPayload {
+        repository,
+        gate,
+        subjects: vec![id("agent")],
+    };
+    world.make_change(ActionPayload::SubjectChange(Box::new(
+        SubjectPayload::AddRepository(Box::new(added)),
+    )));
     world
 }
 
