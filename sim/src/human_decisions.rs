@@ -70,6 +70,7 @@ impl Organism {
             effect_deadline_ms: 10 * MINUTE_MS,
             mission_id_optional: None,
             ingress: Ingress::Cli,
+            asks_persons_optional: None,
         };
         let proposal = proposal.to_canonical();
         let key = EventId(rng.digest());
@@ -246,7 +247,10 @@ fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
     };
     match &**change {
         GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-        GrantPayload::Demote(..) | GrantPayload::Revoke(_) => None,
+        GrantPayload::Demote(..)
+        | GrantPayload::Revoke(_)
+        | GrantPayload::Renew(_)
+        | GrantPayload::Restore(_) => None,
     }
 }
 

@@ -356,6 +356,7 @@ impl Organism {
             effect_deadline_ms: 10 * MINUTE_MS,
             mission_id_optional: None,
             ingress: Ingress::Cli,
+            asks_persons_optional: None,
         }
     }
 
@@ -680,6 +681,8 @@ fn roster_node(seed: Seed, node: u64) -> RosterNode {
         log_key: key("log"),
         cosigner_key: key("cosigner"),
         record_key: key("record"),
+        admission_optional: None,
+        joining_optional: None,
     }
 }
 
@@ -700,6 +703,7 @@ fn verifier(seed: Seed, (name, domain): &(&str, &str), identifier: u16) -> Roste
         witness_key: seed.key(&format!("{name} witness")).public_key(),
         builds_digest: digest_of("builds"),
         policy_digest: digest_of("policy"),
+        admission_optional: None,
     }
 }
 

@@ -48,6 +48,7 @@ pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdenti
         created_at: 0,
         revoked_at_optional: None,
         person_optional: None,
+        admission_optional: None,
     }
 }
 

@@ -66,7 +66,7 @@ fn covers(scope: &RedScope, mission: MissionNumber, agent: Option<&SubjectId>) -
         RedScope::Everything => true,
         RedScope::Mission(stopped) => *stopped == mission.id(),
         RedScope::Subject(stopped) => Some(stopped) == agent,
-        RedScope::Intent(_) | RedScope::ActionClass(_) => false,
+        RedScope::Intent(_) | RedScope::Repository(_) | RedScope::ActionClass(_) => false,
     }
 }
 
