@@ -151,7 +151,9 @@ fn a_waiting_landing_is_proposed_again_after_a_change_and_never_after_a_red() {
         let third = waiting(&organism, &second);
         let earlier = done(&organism, &format!("intent show {third}"))["earlier"].to_string();
         assert!(
-            earlier.contains("declined by deputy: too risky"),
+            ["approver", "deputy"]
+                .iter()
+                .all(|it| earlier.contains(&format!("declined by {it}: too risky"))),
             "{earlier}"
         );
         done(

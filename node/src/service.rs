@@ -95,7 +95,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::ReceiptRequest>,
     ) -> Result<Response<v1::ReceiptResponse>, Status> {
-        self.caller(&request, Access::Finishing)?;
+        self.caller(&request, access::to_leaf(request.get_ref().leaf.as_ref()))?;
         let answer = read::receipt(&self.0, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
@@ -104,7 +104,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::LeafRequest>,
     ) -> Result<Response<v1::JournalLeaf>, Status> {
-        self.caller(&request, Access::Finishing)?;
+        self.caller(&request, access::to_leaf(request.get_ref().leaf.as_ref()))?;
         let answer = read::leaf(&self.0, request.into_inner())?;
         Ok(Response::new(answer))
     }

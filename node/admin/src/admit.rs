@@ -22,7 +22,7 @@ use redlatch_client::client::time_limit;
 use redlatch_client::in_force::InForce;
 use redlatch_client::intent::cause::Circumstances;
 use redlatch_client::propose::{await_change, propose_once};
-use redlatch_client::{Client, Failure, FollowUp};
+use redlatch_client::{Client, Failure, FollowUp, Reporter};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::world::{self, Monotonic};
@@ -101,7 +101,7 @@ pub async fn run(arguments: &Admit, common: &Common) -> Done {
                 .unwrap_or_else(|| format!("{}.admission", party.name).into());
             file::replace_file(&path, &bytes, Access::Public)?;
             let next = format!(
-                "send {} to the host of {}, and read the fingerprint aloud; there: redlatch install {}.admission",
+                "send {} to the host of {}, and read the fingerprint aloud; there: redlatch install {}.admission, with the --folder of its enrolment",
                 path.display(),
                 party.name,
                 party.name
@@ -206,11 +206,13 @@ async fn admit(
 
 /// Waits until a node shows the admission, and the witnesses have signed that of a seat.
 async fn finish(
-    mut client: Client,
+    client: Client,
     common: &Common,
     newcomer: &Newcomer,
     admission: AdmissionV1,
 ) -> Result<AdmissionFile, Failure> {
+    // Until then nodes show the change without its signatures, which is no news here.
+    let mut client = client.with_reporter(Reporter::default());
     let started = Monotonic::now();
     loop {
         client.restart_deadline();

@@ -100,20 +100,26 @@ pub struct Process {
     listen: BTreeMap<String, SocketAddr>,
     /// Whether this is a node that must wait until the roster names it.
     awaits_roster: bool,
+    /// Whether persons have admitted this party after the founding.
+    is_admitted: bool,
     /// The running process.
     pub child: Child,
 }
 
 impl Process {
     fn start(kind: &ProcessKind, name: &str, file: &Path, folder: &Path) -> Result<Self, Failure> {
-        let config = config::load(&Sources::none().file(file))?;
+        let config: serde_json::Value = config::load(&Sources::none().file(file))?;
         let binary = binary(kind.binary)?;
+        let is_admitted = config["tls"]["roster"]
+            .as_str()
+            .is_some_and(|it| !it.is_empty());
         Ok(Process {
             name: name.to_owned(),
             role: kind.role,
             file: file.to_owned(),
             listen: listen(&config),
-            awaits_roster: config["number"].as_u64().is_some_and(|it| it > 0),
+            awaits_roster: !is_admitted && config["number"].as_u64().is_some_and(|it| it > 0),
+            is_admitted,
             child: start_child(name, &binary, file, folder)?,
             binary,
         })
@@ -201,15 +207,21 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let _lock = lock(folder)?;
     let binary = binary("redlatch-node")?;
     let mut processes = start(folder)?;
+    let operator = &Common {
+        config: None,
+        dir: Some(folder.to_owned()),
+        subject: None,
+        ..common.clone()
+    };
     let ready = Duration::from_secs(arguments.ready_within);
     // `false` if the user stops the command before all processes are ready.
     let is_running = tokio::select! {
         biased;
         () = stopped() => Ok(false),
-        ready = supervise_until_ready(&mut processes, folder, ready) => ready.map(|()| true),
+        ready = supervise_until_ready(&mut processes, folder, operator, ready) => ready.map(|()| true),
     };
     let is_running = match is_running {
-        Ok(true) => check_builds(folder, common, &binary).await.map(|()| true),
+        Ok(true) => check_builds(operator, &binary).await.map(|()| true),
         other => other,
     };
     let is_running = match is_running {
@@ -320,11 +332,17 @@ fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
 async fn supervise_until_ready(
     processes: &mut [Process],
     folder: &Path,
+    operator: &Common,
     within: Duration,
 ) -> Result<(), Failure> {
     let started = Monotonic::now();
     let mut restarts = vec![0; processes.len()];
-    while let Err(failure) = until_ready(processes, within.saturating_sub(started.elapsed())).await
+    while let Err(failure) = until_ready(
+        processes,
+        operator,
+        within.saturating_sub(started.elapsed()),
+    )
+    .await
     {
         let Some(index) = processes.iter_mut().position(Process::is_ended_party) else {
             return Err(failure);
@@ -342,7 +360,12 @@ async fn supervise_until_ready(
 
 /// Waits until every process is ready, except nodes that the roster does not name yet. Fails as soon as a verifier, the
 /// sentinel or the actuator ends, because the others may wait for it.
-async fn until_ready(processes: &mut [Process], within: Duration) -> Result<(), Failure> {
+async fn until_ready(
+    processes: &mut [Process],
+    operator: &Common,
+    within: Duration,
+) -> Result<(), Failure> {
+    let has_newcomer = processes.iter().any(|it| it.is_admitted);
     let started = Monotonic::now();
     for index in 0..processes.len() {
         let mut others: Vec<&mut Process> = processes.iter_mut().collect();
@@ -354,14 +377,31 @@ async fn until_ready(processes: &mut [Process], within: Duration) -> Result<(), 
             ));
             continue;
         }
+        let name = process.name.clone();
         tokio::select! {
             biased;
             failure = failure_of_a_party(others) => return Err(failure),
+            () = until_removed(operator, &name), if has_newcomer => {
+                output::note(&format!("{name} has left the organism: you can delete its folder"));
+                continue;
+            }
             ready = process.until_ready(within.saturating_sub(started.elapsed())) => ready?,
         }
         output::note(&format!("{} is ready", process.name));
     }
     Ok(())
+}
+
+/// Waits until the nodes prove that a party has left the roster. Such a party never becomes ready.
+async fn until_removed(operator: &Common, name: &str) {
+    loop {
+        if let Ok(client) = operator.current_client("operator").await
+            && client.rosters().has_removed(name)
+        {
+            return;
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Waits until one of these processes ends that is not a node.
@@ -379,19 +419,13 @@ async fn failure_of_a_party(mut processes: Vec<&mut Process>) -> Failure {
 }
 
 /// Checks that the running nodes are from the same build as the executable that was started.
-async fn check_builds(folder: &Path, common: &Common, binary: &Path) -> Result<(), Failure> {
+async fn check_builds(common: &Common, binary: &Path) -> Result<(), Failure> {
     let file = build_id_of(binary).map_err(|error| {
         Failure::new(
             ExitCode::Error,
             format!("cannot read {}: {error}", binary.display()),
         )
     })?;
-    let common = Common {
-        config: None,
-        dir: Some(folder.to_owned()),
-        subject: None,
-        ..common.clone()
-    };
     let client = common.client("operator")?;
     for member in client.nodes.members() {
         let status = client.nodes.cluster(&member.name, client.left()).await?;

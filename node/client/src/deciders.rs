@@ -135,19 +135,17 @@ fn after(rules: &InForce, change: &ActionPayload) -> InForce {
     match change {
         ActionPayload::ConstitutionAmend(amend) => after.constitution = amend.constitution.clone(),
         ActionPayload::SubjectChange(change) => {
-            let (name, subject) = match &**change {
-                SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => {
-                    (&it.subject_id, Some(it))
-                }
-                SubjectPayload::Revoke(name) => (name, None),
-                SubjectPayload::Admit(it) => {
-                    after.human_keys.extend(it.human_keys.iter().cloned());
-                    (&it.subject.subject_id, Some(&it.subject))
-                }
-                SubjectPayload::AddRepository(_) => return after,
+            if let SubjectPayload::Admit(it) = &**change {
+                after.human_keys.extend(it.human_keys.iter().cloned());
+            }
+            let subject = change.record(|id| rules.subjects.iter().find(|it| it.subject_id == *id));
+            let name = match (&**change, &subject) {
+                (SubjectPayload::Revoke(name), _) => name,
+                (_, Some(it)) => &it.subject_id,
+                (_, None) => return after,
             };
             after.subjects.retain(|it| it.subject_id != *name);
-            after.subjects.extend(subject.cloned());
+            after.subjects.extend(subject);
         }
         ActionPayload::KeyChange(change) => {
             let (old, key) = match &**change {

@@ -33,7 +33,7 @@ use redlatch_types::records::{
     ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
 };
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, SubjectId,
+    AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId,
 };
 
 use crate::answer::Proposed;
@@ -240,11 +240,7 @@ fn payload(
         Change::DemoteGrant(id, tier) => grant(GrantPayload::Demote(*id, *tier)),
         Change::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
         Change::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
-        Change::ScopeSubject(name, scopes) => subject(SubjectPayload::Rotate(ClientIdentityV1 {
-            scopes: scopes.clone(),
-            admission_optional: None,
-            ..find_subject(in_force, name)?.clone()
-        })),
+        Change::ScopeSubject(name, scopes) => subject(rescoped(name, scopes, in_force, reporter)?),
         Change::RevokeGrant(id) => grant(GrantPayload::Revoke(*id)),
         Change::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
         Change::RotateSubject(it) => subject(SubjectPayload::Rotate(
@@ -300,6 +296,28 @@ fn activation(
         gate_receipts_digest: Digest::of(&evidence.to_canonical()),
         rollback_plan_digest: digest_of(rollback_plan)?,
     })
+}
+
+/// Warns of a scope that no subject has yet, because it may be a typing error.
+fn rescoped(
+    name: &SubjectId,
+    scopes: &[Name],
+    in_force: &InForce,
+    reporter: &Reporter,
+) -> Result<SubjectPayload, Failure> {
+    find_subject(in_force, name)?;
+    let is_new = |scope: &&Name| {
+        in_force
+            .subjects
+            .iter()
+            .all(|it| !it.scopes.contains(scope))
+    };
+    for scope in scopes.iter().filter(is_new) {
+        reporter.notice(format!(
+            "no subject has the scope {scope} yet: check its spelling"
+        ));
+    }
+    Ok(SubjectPayload::Rescope(name.clone(), scopes.to_vec()))
 }
 
 fn find_subject<'a>(

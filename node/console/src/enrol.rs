@@ -108,7 +108,9 @@ fn report(session: &Session, format: Format) -> Done {
     let records = session.folder.written.iter();
     let answer = EnrolledPasskeys {
         person: session.person.to_string(),
-        records: records.map(|path| path.display().to_string()).collect(),
+        records: records
+            .map(|(path, _)| path.display().to_string())
+            .collect(),
     };
     if answer.records.is_empty() {
         let text = format!("no passkey of {} was written", answer.person);
@@ -120,9 +122,14 @@ fn report(session: &Session, format: Format) -> Done {
         let person = ("person", answer.person.clone());
         output::lines(&[person].into_iter().chain(records).collect::<Vec<_>>())
     })?;
+    for (path, fingerprint) in &session.folder.written {
+        note(&format!(
+            "{} has the fingerprint {fingerprint}",
+            path.display()
+        ));
+    }
     note(
-        "next: redlatch found plan takes these files for a new organism; in an existing one, run redlatch propose key \
-         enrol FILE for each",
+        "next: redlatch found plan or redlatch admit takes these files; for a person who is in the organism, run redlatch propose key enrol FILE for each",
     );
     Ok(0)
 }

@@ -159,7 +159,11 @@ fn config(common: &Common) -> Result<PathBuf, Failure> {
         Failure::new(ExitCode::Usage, "no gate configuration")
             .hint("pass --config PATH with the gate's configuration file")
     })?;
-    let file = folder.join("clients/gate/gate.toml");
+    let of = |gate: &str| folder.join("clients").join(gate).join("gate.toml");
+    let named = common.subject.as_ref().map(|it| of(it.as_str()));
+    let file = named
+        .filter(|it| it.is_file())
+        .unwrap_or_else(|| of("gate"));
     if file.is_file() {
         check_not_copied(folder, &file)?;
     }

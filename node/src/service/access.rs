@@ -3,12 +3,14 @@
 //! A revoked gate may still have to undo effects and to report outcomes. It keeps the calls that this
 //! work needs, and never the stream of the journal.
 
-use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, TransactionStage};
+use redlatch_journal::{Authority, IndexKey};
 use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::answer::NoAnswer;
-use redlatch_types::SubjectId;
+use redlatch_proto::v1::LeafAt;
+use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::records::ClientIdentityV1;
+use redlatch_types::{Digest, IntentDigest, SubjectId, TransactionId};
 use tonic::Status;
 
 /// Who may make a call.
@@ -67,4 +69,45 @@ fn has_work(authority: &Authority, gate: &SubjectId) -> bool {
         });
     rollbacks.any(|it| !it.is_done() && it.order.executor_subject_id == *gate)
         || open.any(|it| it.intent.executor_subject_id_optional.as_ref() == Some(gate))
+}
+
+/// The access to one leaf. A revoked gate gets only the leaves of an action whose digest it knows. By positions or numbers
+/// it could read the whole journal.
+pub(super) fn to_leaf(leaf: Option<&LeafAt>) -> Access {
+    let Some(At::IndexKey(key)) = leaf.and_then(|it| it.at.as_ref()) else {
+        return Access::Enrolled;
+    };
+    let digest = key.get(1..).and_then(|it| it.try_into().ok()).map(Digest);
+    let of_action = |it| {
+        [
+            IndexKey::Frozen(IntentDigest(it)),
+            IndexKey::Authorized(IntentDigest(it)),
+            IndexKey::Committed(TransactionId(it)),
+        ]
+    };
+    match digest
+        .into_iter()
+        .flat_map(of_action)
+        .any(|it| it.to_bytes() == *key)
+    {
+        true => Access::Finishing,
+        false => Access::Enrolled,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revoked_gate_gets_no_leaf_that_it_could_count_up_to() {
+        let access = |at| to_leaf(Some(&LeafAt { at: Some(at) }));
+        let by_key = |key: IndexKey| access(At::IndexKey(key.to_bytes()));
+        assert_eq!(access(At::Position(1)), Access::Enrolled);
+        assert_eq!(by_key(IndexKey::MissionEnd(1)), Access::Enrolled);
+        assert_eq!(
+            by_key(IndexKey::Frozen(IntentDigest(Digest::ZERO))),
+            Access::Finishing
+        );
+    }
 }

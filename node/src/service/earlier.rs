@@ -12,7 +12,7 @@ use tonic::Status;
 use super::NodeContext;
 use crate::answer;
 
-/// Most intents of one commit that are read.
+/// Most intents of one commit, and most declines of one intent, that are read.
 const INTENTS_MAX: usize = 32;
 
 /// One line for each earlier intent without a decision, if persons have to decide this landing.
@@ -53,7 +53,7 @@ fn of_candidate<E: Engine>(
     for position in freezes {
         if let Some(Event::Frozen(digest, _, intent, _)) = event(context, Some(position))?
             && digest != *own
-            && let Some(end) = end_of(context, digest)?
+            && let Some(end) = end_of(context, digest, intent.required_authority_variant)?
         {
             let (short, variant) = (&digest.to_string()[..12], intent.required_authority_variant);
             notes.push(
@@ -71,6 +71,7 @@ fn of_candidate<E: Engine>(
 fn end_of<E: Engine>(
     context: &NodeContext<E>,
     intent: IntentDigest,
+    variant: AuthorityVariant,
 ) -> Result<Option<String>, StorageFault> {
     let find = |key: IndexKey| context.raft.find(&key.to_bytes());
     if find(IndexKey::Authorized(intent))?.is_some() {
@@ -88,9 +89,23 @@ fn end_of<E: Engine>(
     let mut parts: Vec<String> = rejecting
         .map(|it| format!("rejected by {}", it.verifier))
         .collect();
+    if variant == AuthorityVariant::AgentQuorum && votes.is_empty() {
+        parts.push("this node knows no votes, so verifiers may have rejected it".to_owned());
+    }
+    let decline = |byte| IndexKey::Decline(intent, Digest([byte; 32])).to_bytes();
+    for position in context
+        .raft
+        .find_between(&decline(0), &decline(0xff), INTENTS_MAX)?
+    {
+        if let Some(Event::DeclineRecorded(_, person, it)) = event(context, Some(position))? {
+            parts.push(format!("declined by {person}: {}", it.reason));
+        }
+    }
     match event(context, find(IndexKey::Ended(intent))?)? {
         Some(Event::Declined(_, person, reason)) => {
-            parts.push(format!("declined by {person}: {reason}"))
+            let last = format!("declined by {person}: {reason}");
+            parts.retain(|it| *it != last);
+            parts.push(last);
         }
         Some(Event::Withdrawn(_, origin)) => {
             let reason =

@@ -196,6 +196,12 @@ fn payload(it: &ActionPayload) -> Value {
             SubjectPayload::Revoke(it) => json!({ "revoke": { "subject_id": text(it) } }),
             SubjectPayload::Admit(it) => json!({ "admit": admit(it) }),
             SubjectPayload::AddRepository(it) => json!({ "add_repository": repository(it) }),
+            SubjectPayload::Rescope(id, scopes) => {
+                json!({ "rescope": { "subject_id": text(id), "scopes": scopes.iter().map(text).collect::<Vec<_>>() } })
+            }
+            SubjectPayload::Readmit(id, it) => {
+                json!({ "readmit": { "subject_id": text(id), "admission": admission(it) } })
+            }
         },
         ActionPayload::KeyChange(it) => match &**it {
             KeyPayload::Enrol(it) => json!({ "enrol": human_key(it) }),

@@ -54,6 +54,8 @@ pub enum IndexKey {
     MissionEnd(u64),
     /// The freeze of a landing, by the digest of its candidate. One commit can have many intents.
     Candidate(Digest, IntentDigest),
+    /// A person's decline that has not ended the intent, by the digest of their name.
+    Decline(IntentDigest, Digest),
 }
 
 impl IndexKey {
@@ -84,6 +86,7 @@ impl IndexKey {
             IndexKey::Mission(n, head) => (18, [n.0.to_be_bytes(), head.to_be_bytes()].concat()),
             IndexKey::MissionEnd(n) => (19, n.to_be_bytes().to_vec()),
             IndexKey::Candidate(candidate, intent) => (20, [candidate.0, intent.0.0].concat()),
+            IndexKey::Decline(intent, person) => (21, [intent.0.0, person.0].concat()),
         };
         let mut bytes = vec![tag];
         bytes.extend(rest);
@@ -110,6 +113,10 @@ impl IndexKey {
             | Event::Voided(intent, _) => {
                 vec![IndexKey::Ended(*intent)]
             }
+            Event::DeclineRecorded(intent, person, _) => vec![IndexKey::Decline(
+                *intent,
+                Digest::of(person.as_str().as_bytes()),
+            )],
             Event::Withdrawn(intent, o) => vec![IndexKey::Ended(*intent), origin(o)],
             Event::EffectClaimed(id, ..)
             | Event::EffectReported(id, ..)
@@ -151,7 +158,6 @@ impl IndexKey {
             | Event::StopPathProven(..)
             | Event::BootCounted(..)
             | Event::ApprovalRecorded(..)
-            | Event::DeclineRecorded(..)
             | Event::RepositoryAdded(..)
             | Event::Refused(..) => Vec::new(),
         }

@@ -181,6 +181,51 @@ pub(super) fn an_admission_needs_the_keys_of_its_enrolment() {
 }
 
 #[test]
+fn a_renewal_changes_only_the_admission_and_hides_in_no_rotation() {
+    let mut world = world();
+    world.make_change(admit(&world, |_| ()));
+    let (sam, end) = (
+        world.governance().subjects[&id("sam")].clone(),
+        world.now() + 2 * DAY_MS,
+    );
+    let later = |key_number| admission("agent", "sam", &[key(key_number).public_key()], end);
+    let readmit = |it| subject_change(SubjectPayload::Readmit(id("sam"), it));
+    let renewed = ClientIdentityV1 {
+        admission_optional: Some(later(SAM)),
+        ..sam
+    };
+    let rotation = subject_change(SubjectPayload::Rotate(renewed.clone()));
+    assert_eq!(world.refused_change(rotation), Refusal::KernelFloor);
+    assert_eq!(
+        world.refused_change(readmit(later(SAM + 1))),
+        Refusal::KernelFloor
+    );
+
+    world.make_change(readmit(later(SAM)));
+    let stored = world.governance().subjects[&id("sam")].clone();
+    assert_eq!(
+        stored,
+        ClientIdentityV1 {
+            created_at: stored.created_at,
+            ..renewed
+        }
+    );
+}
+
+#[test]
+fn no_grant_replaces_the_key_of_an_admitted_subject() {
+    let mut world = world();
+    world.make_change(admit(&world, |_| ()));
+    let rotation = subject_change(SubjectPayload::Rotate(new_subject("sam", SAM + 1)));
+    let proposal = ProposalV1 {
+        applicable_grant_id: Some(world.grant("agent")),
+        ..world.change(rotation)
+    };
+    let command = world.freeze_command(GOVERNOR, "governor", &proposal);
+    assert_eq!(world.refused(command), Refusal::WrongVariant);
+}
+
+#[test]
 fn a_red_on_a_part_of_an_admission_covers_the_whole() {
     for scope in [
         RedScope::ActionClass(ActionClass::GrantChange),
@@ -246,11 +291,10 @@ fn a_red_on_a_repository_stops_only_that_one() {
 #[test]
 fn scopes_change_without_a_new_key() {
     let mut world = world();
-    let agent = ClientIdentityV1 {
-        scopes: vec![id("web")],
-        ..world.governance().subjects[&id("agent")].clone()
-    };
-    world.make_change(subject_change(SubjectPayload::Rotate(agent)));
+    world.make_change(subject_change(SubjectPayload::Rescope(
+        id("agent"),
+        vec![id("web")],
+    )));
     assert_eq!(
         world.governance().subjects[&id("agent")].scopes,
         [id("web")]

@@ -103,6 +103,8 @@ pub(crate) fn roster_node(id: u64, seat: Seat) -> RosterNode {
         log_key: keys(id).log.public_key(),
         cosigner_key: keys(id).cosigner.public_key(),
         record_key: keys(id).record.public_key(),
+        admission_optional: None,
+        joining_optional: None,
     }
 }
 

@@ -160,6 +160,12 @@ pub(super) fn of(
         admission: Box::new(admission.clone()),
         today,
     };
+    // The change repeats the other three seats, so one node's word for them is not enough.
+    if party.role == PartyRole::Verifier && rules.roster.verifiers != rosters.roster().verifiers {
+        let text = "a node shows other verifiers than those that the witnesses have signed";
+        return Err(Failure::new(ExitCode::Unavailable, text)
+            .hint("bring three verifiers back, then run this command again"));
+    }
     if options.renew {
         return Ok((admission, Some(change.renewal()?)));
     }
@@ -280,11 +286,8 @@ impl Change<'_> {
                 ActionPayload::VerifierSetChange(seats)
             }
             (.., Some(subject)) => {
-                let renewed = ClientIdentityV1 {
-                    admission_optional: Some(admission),
-                    ..subject.clone()
-                };
-                ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(renewed)))
+                let renewed = SubjectPayload::Readmit(subject.subject_id.clone(), admission);
+                ActionPayload::SubjectChange(Box::new(renewed))
             }
             (None, None, None) => {
                 let text = format!(

@@ -188,7 +188,10 @@ impl LocalParty {
         let (config, next) = match party.role {
             PartyRole::Node => (
                 "node.toml",
-                format!("redlatch-node --config {}", file("node.toml")),
+                format!(
+                    "restart redlatch dev, or run env -u REDLATCH_DIR redlatch-node --config {}",
+                    file("node.toml")
+                ),
             ),
             PartyRole::Gate => (
                 "gate.toml",

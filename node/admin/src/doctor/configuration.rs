@@ -259,7 +259,10 @@ impl Configuration {
     /// The rosters, as far as the nodes prove them.
     async fn rosters(&self, credentials: &Credentials) -> Option<RosterChain> {
         let genesis = setup::read_genesis(&self.file("genesis")?).ok()?;
-        let mut chain = RosterChain::of_genesis(genesis.record()).ok()?;
+        let stored = self
+            .file("state")
+            .and_then(|it| redlatch_client::rosters::read(&it, genesis.record()).ok());
+        let mut chain = stored.or_else(|| RosterChain::of_genesis(genesis.record()).ok())?;
         let dialer = Dialer::new(credentials.clone());
         let addresses =
             |key: &str| serde_json::from_value(self.content[key].clone()).unwrap_or_default();

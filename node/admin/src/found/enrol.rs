@@ -79,6 +79,12 @@ pub fn run(arguments: &Enrol, format: Format) -> Done {
             "next: create the passkeys of {name}: redlatch console enrol --person {name} --out passkeys"
         ));
     }
+    if arguments.request.is_some() {
+        note(&format!(
+            "{}.csr beside it is the request for your company's authority",
+            arguments.name
+        ));
+    }
     note(&format!(
         "next: send {} to the person who runs redlatch found plan or redlatch admit, and read the fingerprint aloud to them",
         answer.file

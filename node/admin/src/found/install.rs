@@ -33,6 +33,7 @@ use redlatch_link::setup;
 use redlatch_terminal::Done;
 use redlatch_terminal::output::{self, Format, note};
 
+use super::admission::AdmissionFile;
 use super::configs::{self, HostSettings, Repository};
 use super::enrolment::{self, Enrolment, PartyRole};
 
@@ -426,12 +427,18 @@ impl<'a> Installation<'a> {
     }
 
     /// What an admitted party does next.
-    fn next_step_after_admission(&self) -> String {
+    fn next_step_after_admission(&self, file: &AdmissionFile) -> String {
         let (folder, role) = (self.folder.display(), self.party.role);
         match role {
             PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*'".to_owned(),
             PartyRole::Gate if self.arguments.repo.is_some() => {
-                "systemctl enable --now redlatch-gate@REPOSITORY".to_owned()
+                format!(
+                    "the hooks are installed; systemctl enable --now redlatch-gate@{}",
+                    file.record
+                        .repositories
+                        .first()
+                        .map_or("REPOSITORY", String::as_str)
+                )
             }
             PartyRole::Gate => {
                 format!("redlatch --config {folder}/gate.toml gate install --repo PATH")
@@ -443,8 +450,8 @@ impl<'a> Installation<'a> {
     }
 
     fn next_step(&self) -> String {
-        if matches!(self.public, PublicFile::Admission(_)) {
-            return self.next_step_after_admission();
+        if let PublicFile::Admission(file) = self.public {
+            return self.next_step_after_admission(file);
         }
         let folder = self.folder.display();
         match self.party.role {

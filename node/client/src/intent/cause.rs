@@ -66,7 +66,7 @@ const HINTS: [(&str, &str); 17] = [
     (ALREADY_LANDED, "there is nothing to land"),
     (
         GRANT_ENDED,
-        "see redlatch governance; an operator renews it with redlatch propose grant renew SUBJECT; until then persons can decide a landing: redlatch land --ask",
+        "see redlatch governance; a daily budget returns at midnight UTC; an operator renews a grant with redlatch propose grant renew SUBJECT; until then persons can decide a landing: redlatch land --ask",
     ),
     (
         RESERVED,

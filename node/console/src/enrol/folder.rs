@@ -19,8 +19,8 @@ pub(super) struct Folder {
     path: PathBuf,
     /// The person's keys, with those of earlier commands.
     pub(super) keys: Vec<HumanKeyV1>,
-    /// The files that this command has written.
-    pub(super) written: Vec<PathBuf>,
+    /// The files that this command has written, each with the fingerprint of its passkey.
+    pub(super) written: Vec<(PathBuf, String)>,
 }
 
 impl Folder {
@@ -65,7 +65,7 @@ impl Folder {
                 Err(error) => return Err(error.into()),
             }
         };
-        self.written.push(path);
+        self.written.push((path, key.fingerprint()));
         self.keys.push(key);
         Ok(())
     }

@@ -77,9 +77,18 @@ impl Dialer {
         self.link(address, peer, Line::Red)
     }
 
+    /// Like [`Dialer::channel`], only for answers that prove themselves, such as the changes of the roster. A pinned or
+    /// admitted key of `peer` suffices, because this process may have missed the renewal of its admission.
+    ///
+    /// # Errors
+    /// [`TransportError::NotAnAddress`].
+    pub fn roster_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
+        self.link(address, peer, Line::Rosters)
+    }
+
     fn link(&self, address: &str, peer: &PeerIdentity, line: Line) -> Result<Link, TransportError> {
         let uri = address::target(address)?;
-        let config = verify::client_config(&self.credentials, peer, line == Line::Red)
+        let config = verify::client_config(&self.credentials, peer, line)
             .map_err(|error| TransportError::Stopped(error.to_string()))?;
         let tls = TlsConnector::from(Arc::new(config));
         let target = Arc::new(Target {
@@ -114,8 +123,10 @@ struct Target {
 
 /// The purpose of a link.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Line {
+pub(super) enum Line {
     Ordinary,
+    /// Fetches the changes of the roster.
+    Rosters,
     /// Delivers REDs. No expiry closes it.
     Red,
 }
@@ -145,7 +156,7 @@ async fn connect(
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text).into());
     }
     let end = match target.line {
-        Line::Ordinary => {
+        Line::Ordinary | Line::Rosters => {
             let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
             let theirs = Leaf::parse(leaf.ok_or("no server certificate")?)?.validity();
             let now_ms = world::now_unix_ms();

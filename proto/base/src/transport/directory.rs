@@ -126,6 +126,12 @@ impl Directory {
 
     /// Whether an admission binds the certificate's key, role and name, and lasts as long as the certificate.
     pub fn admits(&self, leaf: &Leaf) -> bool {
+        self.admitted_until(leaf)
+            .is_some_and(|end| leaf.validity().expires_at_ms <= end)
+    }
+
+    /// The end of the admission that binds the certificate's key, role and name.
+    pub fn admitted_until(&self, leaf: &Leaf) -> Option<u64> {
         let (role, name) = (leaf.identity.role, leaf.identity.name.as_str());
         let known = self.read();
         let subject = known
@@ -135,8 +141,7 @@ impl Directory {
         let seat = known.seats(role).find(|(of_seat, _)| *of_seat == name);
         let subject = subject.map(|it| (it.pin, it.expires_at));
         let admitted = subject.or(seat.map(|(_, it)| (it.pin(), it.expires_at)));
-        let end_ms = leaf.validity().expires_at_ms;
-        admitted.is_some_and(|(pin, expires_at)| pin == leaf.spki && end_ms <= expires_at)
+        admitted.and_then(|(pin, expires_at)| (pin == leaf.spki).then_some(expires_at))
     }
 
     /// Records that a handshake has refused a peer that calls itself a node.

@@ -23,6 +23,7 @@ use rustls::{
 
 use super::Credentials;
 use super::credentials::{Material, check_dates};
+use super::dialer::Line;
 use crate::certificate::{Admission, End, Leaf, NotAuthorised};
 use crate::identity::{PeerIdentity, Role};
 
@@ -40,6 +41,7 @@ pub(super) fn server_config(
         credentials: credentials.clone(),
         admission,
         pin_suffices,
+        key_suffices: false,
     });
     let mut config = ServerConfig::builder_with_provider(credentials.provider())
         .with_protocol_versions(&[&rustls::version::TLS13])?
@@ -51,17 +53,17 @@ pub(super) fn server_config(
     Ok(config)
 }
 
-/// Returns the TLS configuration for connections to `peer`. With `pin_suffices`, its pinned key suffices if its
-/// certificate has expired.
+/// Returns the TLS configuration for connections to `peer` on this line.
 pub(super) fn client_config(
     credentials: &Credentials,
     peer: &PeerIdentity,
-    pin_suffices: bool,
+    line: Line,
 ) -> Result<ClientConfig, Error> {
     let verifier = Arc::new(Verifier {
         credentials: credentials.clone(),
         admission: Admission::Exactly(peer.clone()),
-        pin_suffices: pin_suffices.then_some(peer.role),
+        pin_suffices: (line == Line::Red).then_some(peer.role),
+        key_suffices: line == Line::Rosters,
     });
     let mut config = ClientConfig::builder_with_provider(credentials.provider())
         .with_protocol_versions(&[&rustls::version::TLS13])?
@@ -80,6 +82,8 @@ struct Verifier {
     admission: Admission,
     /// The role for which a pinned key suffices if the certificate is not valid now.
     pin_suffices: Option<Role>,
+    /// Whether a pinned or admitted key suffices, whoever has signed its certificate.
+    key_suffices: bool,
 }
 
 impl Verifier {
@@ -93,7 +97,15 @@ impl Verifier {
         chain: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let (leaf, directory) = (Leaf::parse(leaf), self.credentials.directory());
-        let admitted = leaf.as_ref().ok().filter(|it| directory.admits(it));
+        let is_known = |it: &Leaf| {
+            directory.admitted_until(it).is_some()
+                || material.pins.knows(&it.identity)
+                    && material.pins.check(&it.identity, &it.spki).is_ok()
+        };
+        let admitted = leaf
+            .as_ref()
+            .ok()
+            .filter(|it| directory.admits(it) || self.key_suffices && is_known(it));
         let chain = admitted.map_or_else(chain, |it| check_dates(it, now));
         let is_admitted = admitted.is_some();
         if chain.is_err() && leaf.as_ref().is_ok_and(|it| it.identity.role == Role::Node) {

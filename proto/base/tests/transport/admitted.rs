@@ -75,3 +75,34 @@ async fn accepts_a_self_signed_certificate_only_as_it_is_admitted() {
         );
     }
 }
+
+#[tokio::test]
+async fn only_the_roster_line_accepts_a_known_key_whose_renewal_was_missed() {
+    let (root, node_key, node) = (Authority::root(), key(), peer(Role::Node, "n1"));
+    let files = Files::empty(&root);
+    let certificate = leaf(vec![uri(node.clone())]).self_signed(&node_key);
+    files.write_certificate(&certificate.expect("a certificate").pem());
+    files.write_key(&node_key);
+    let listener = Listener::bind(
+        any_free_port(),
+        &files.load(),
+        &[Role::Client],
+        Limits::default(),
+    )
+    .await;
+    let running = TestServer::serve(listener.expect("the socket must be bound"));
+    let address = running.address.to_string();
+
+    for (pinned, is_known) in [(&node_key, true), (&key(), false)] {
+        let files = Files::with_key(&root, &peer(Role::Client, "sam"), &key());
+        let dialer = Dialer::new(files.pinned("node/n1", pin(pinned)).load());
+        let links = [
+            (dialer.channel(&address, &node), false),
+            (dialer.roster_line(&address, &node), is_known),
+        ];
+        for (link, is_accepted) in links {
+            let answer = is_identified_as(&link.expect("an address"), "client/sam").await;
+            assert_eq!(answer.is_ok_and(|it| it), is_accepted);
+        }
+    }
+}

@@ -120,7 +120,7 @@ pub async fn follow(
         let refuse = |_| TransportError::NotAnAddress(name.clone());
         let organism = dialer.identity().organism;
         let identity = PeerIdentity::new(organism, Role::Node, name.as_str()).map_err(refuse)?;
-        let client = client(&dialer.channel(address, &identity)?);
+        let client = client(&dialer.roster_line(address, &identity)?);
         requests.push(async move { (name, fetch_links(client, after, deadline).await) });
     }
     let started = Monotonic::now();

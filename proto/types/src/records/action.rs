@@ -245,6 +245,12 @@ pub enum SubjectPayload {
     /// Add a repository with its gate.
     #[n(5)]
     AddRepository(#[n(0)] Box<RepositoryPayload>),
+    /// Give a subject other scopes. Nothing else changes.
+    #[n(6)]
+    Rescope(#[n(0)] SubjectId, #[n(1)] Vec<Name>),
+    /// Give a subject a new admission. Nothing else changes.
+    #[n(7)]
+    Readmit(#[n(0)] SubjectId, #[n(1)] Box<AdmissionV1>),
 }
 
 /// Payload of `key_change`.

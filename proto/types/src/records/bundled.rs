@@ -100,6 +100,30 @@ pub struct RestoredGrant {
     pub tier: Tier,
 }
 
+impl SubjectPayload {
+    /// The record that this change puts into force, unless it is a revocation. `enrolled` finds the present record of a
+    /// subject, so no proposer supplies the parts that stay.
+    pub fn record<'a>(
+        &self,
+        enrolled: impl FnOnce(&SubjectId) -> Option<&'a ClientIdentityV1>,
+    ) -> Option<ClientIdentityV1> {
+        Some(match self {
+            SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => it.clone(),
+            SubjectPayload::Admit(it) => it.subject.clone(),
+            SubjectPayload::AddRepository(it) => it.gate.clone(),
+            SubjectPayload::Rescope(id, scopes) => ClientIdentityV1 {
+                scopes: scopes.clone(),
+                ..enrolled(id)?.clone()
+            },
+            SubjectPayload::Readmit(id, admission) => ClientIdentityV1 {
+                admission_optional: Some(admission.clone()),
+                ..enrolled(id)?.clone()
+            },
+            SubjectPayload::Revoke(_) => return None,
+        })
+    }
+}
+
 impl ActionPayload {
     /// The admission of a subject, if the action is one.
     fn admit(&self) -> Option<&AdmitPayload> {
@@ -162,7 +186,10 @@ impl ActionPayload {
                 SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => {
                     it.admission_optional.is_some()
                 }
-                SubjectPayload::Admit(_) | SubjectPayload::AddRepository(_) => true,
+                SubjectPayload::Admit(_)
+                | SubjectPayload::AddRepository(_)
+                | SubjectPayload::Rescope(..)
+                | SubjectPayload::Readmit(..) => true,
                 SubjectPayload::Revoke(_) => false,
             },
             ActionPayload::RosterChange(change) => match &**change {

@@ -113,6 +113,11 @@ impl HumanKeyV1 {
         let bytes = minicbor::to_vec(identity).expect("encoding into memory cannot fail");
         HumanKeyId(Digest::of_parts(&[b"redlatch/v1/human-key-id\0", &bytes]))
     }
+
+    /// The short form of its id, which two people compare by voice.
+    pub fn fingerprint(&self) -> String {
+        super::admission::fingerprint(&self.id().0)
+    }
 }
 
 /// A client asks for a challenge to a person about a frozen intent.

@@ -600,7 +600,7 @@ enums! {
     }
     GrantPayload { Promote(_), Demote(_, _), Revoke(_), Renew(_), Restore(_), }
     RosterPayload { Join(_), Promote(_), Remove(_), Readmit(_, _), }
-    SubjectPayload { Enrol(_), Rotate(_), Revoke(_), Admit(_), AddRepository(_), }
+    SubjectPayload { Enrol(_), Rotate(_), Revoke(_), Admit(_), AddRepository(_), Rescope(_, _), Readmit(_, _), }
     KeyPayload { Enrol(_), Rotate(_, _), Revoke(_), }
     ResourceRef { GitRef(_), External(_), Organism(_), }
     RollbackPlan { MoveRefBack, FreezeRef, }

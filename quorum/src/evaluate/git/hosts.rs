@@ -3,25 +3,42 @@
 //! Persons name a repository's URL. The operator alone decides whether this verifier calls it.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use redlatch_link::file::{self, FileError};
 use redlatch_link::setup::SetupFailure;
-use redlatch_link::text;
-use serde::{Deserialize, Serialize};
+use redlatch_link::{config, text};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// One entry of `[[evaluate.git.hosts]]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct HostConfig {
     /// The beginning of the paths or URLs, up to a `/` or `:`, such as `https://git.example.com/team/`.
+    #[serde(deserialize_with = "prefix")]
     pub prefix: String,
     /// File with a token for HTTPS. It is read for each fetch.
     pub token_file: PathBuf,
     /// File with a private key for ssh.
     pub ssh_key: PathBuf,
+}
+
+/// Reads a prefix. A folder may count from the configuration file, and ends up as URLs name it.
+fn prefix<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let text = config::path_or_url(deserializer)?;
+    if !text.starts_with('/') {
+        return Ok(text);
+    }
+    let mut folder = PathBuf::new();
+    for part in Path::new(&text).components() {
+        match part {
+            Component::ParentDir => drop(folder.pop()),
+            part => folder.push(part),
+        }
+    }
+    Ok(folder.join("").display().to_string())
 }
 
 impl HostConfig {

@@ -346,8 +346,14 @@ pub(super) fn subject_changes(
         }))
     };
     match change {
-        SubjectPayload::Enrol(subject) | SubjectPayload::Rotate(subject) => vec![enrolled(subject)],
-        SubjectPayload::Admit(admit) => vec![enrolled(&admit.subject)],
+        SubjectPayload::Enrol(_)
+        | SubjectPayload::Rotate(_)
+        | SubjectPayload::Admit(_)
+        | SubjectPayload::Rescope(..)
+        | SubjectPayload::Readmit(..) => {
+            let record = change.record(|id| governance.enrolled(id));
+            record.iter().map(enrolled).collect()
+        }
         SubjectPayload::AddRepository(added) => {
             let repository = Event::RepositoryAdded(Box::new(added.repository.clone()));
             let mut events = vec![repository, enrolled(&added.gate)];

@@ -38,7 +38,7 @@ pub(super) fn check_admissions(
             &[it.log_key, it.cosigner_key, it.record_key],
         )
     };
-    let is_sound = if let Some(it) = subject_of(payload) {
+    let is_sound = if let Some(it) = subject_of(governance, payload) {
         let role = match it.actor_kind == ActorKind::Human {
             true => "person",
             false => it.actor_kind.word(),
@@ -77,17 +77,26 @@ pub(super) fn check_admissions(
     is_sound.then_some(()).ok_or(Refusal::KernelFloor)
 }
 
-/// The record of a subject that the action puts into force.
-fn subject_of(payload: &ActionPayload) -> Option<&ClientIdentityV1> {
+/// The record of a subject whose admission the action may set.
+fn subject_of(governance: &Governance, payload: &ActionPayload) -> Option<ClientIdentityV1> {
     let ActionPayload::SubjectChange(change) = payload else {
         return None;
     };
-    match &**change {
-        SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => Some(it),
-        SubjectPayload::Admit(it) => Some(&it.subject),
-        SubjectPayload::AddRepository(it) => Some(&it.gate),
-        SubjectPayload::Revoke(_) => None,
-    }
+    let record = change.record(|id| governance.enrolled(id));
+    record.filter(|_| !matches!(**change, SubjectPayload::Rescope(..)))
+}
+
+/// Whether the action gives an admitted subject another key. Persons have admitted its key, so only they replace it.
+pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &ActionPayload) -> bool {
+    let ActionPayload::SubjectChange(change) = payload else {
+        return false;
+    };
+    let SubjectPayload::Rotate(subject) = &**change else {
+        return false;
+    };
+    governance
+        .enrolled(&subject.subject_id)
+        .is_some_and(|it| it.admission_optional.is_some())
 }
 
 /// Whether every key and the grant are for the admitted subject, and the grant is a first one.

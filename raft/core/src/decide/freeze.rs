@@ -11,7 +11,7 @@ use redlatch_types::{Canonical, Digest, EventId, Name, Refusal, SubjectId};
 
 use super::client::{ClientCheck, check_client, check_quota, origination};
 use super::payload::check_payload;
-use super::{Decision, effects, governance, require, terms};
+use super::{Decision, bundled, effects, governance, require, terms};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::mission::{check_money, check_proposal};
@@ -76,7 +76,12 @@ fn with_authority(
     let (payload, now) = (&proposal.payload, state.clock.state_time);
     match (proposal.asks_persons_optional, proposal.applicable_grant_id) {
         (None, None) => Ok(classified.without_grant(payload.class())),
-        (None, Some(_)) if !payload.needs_persons() => Ok(classified),
+        (None, Some(_))
+            if !payload.needs_persons()
+                && !bundled::rotates_admitted_subject(governance, payload) =>
+        {
+            Ok(classified)
+        }
         (Some(true), None) if payload.land().is_some() => {
             let is_reached = governance.grants.values().any(|stored| {
                 let grant = &stored.grant;

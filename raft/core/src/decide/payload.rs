@@ -257,7 +257,12 @@ fn check_subject_change(
                 && bundled::repository_can_be_added(governance, added);
             new.then_some(()).ok_or(Refusal::KernelFloor)
         }
-        SubjectPayload::Rotate(subject) => {
+        // What persons read as a new key must not also be a new admission.
+        SubjectPayload::Rotate(it) if it.admission_optional.is_some() => Err(Refusal::KernelFloor),
+        SubjectPayload::Rotate(_) | SubjectPayload::Rescope(..) | SubjectPayload::Readmit(..) => {
+            let subject = &change
+                .record(|id| governance.enrolled(id))
+                .ok_or(Refusal::WrongState)?;
             let known = governance
                 .enrolled(&subject.subject_id)
                 .ok_or(Refusal::WrongState)?;

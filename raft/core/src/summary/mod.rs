@@ -10,8 +10,8 @@ mod terms;
 use std::fmt::Write;
 
 use redlatch_types::records::{
-    ActionPayload, GrantPayload, KeyPayload, RootActV1, RosterPayload, SovereignActionIntentV1,
-    SubjectPayload,
+    ActionPayload, AdmissionV1, GrantPayload, KeyPayload, RootActV1, RosterPayload,
+    SovereignActionIntentV1, SubjectPayload,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, IntentDigest};
@@ -82,14 +82,21 @@ pub fn what(payload: &ActionPayload) -> String {
             KeyPayload::Revoke(old) => format!("revoke key {old}"),
         },
         ActionPayload::RosterChange(change) => match &**change {
-            RosterPayload::Join(node) => match node
-                .joining_optional
-                .and_then(|it| it.replaces_optional)
-            {
-                Some(old) => format!("node {} ({}) replaces node {old}", node.node_id, node.name),
-                None => format!("node {} ({}) joins", node.node_id, node.name),
-            },
-            RosterPayload::Readmit(id, _) => format!("renew the admission of node {id}"),
+            RosterPayload::Join(node) => {
+                let replaced = node.joining_optional.and_then(|it| it.replaces_optional);
+                let step =
+                    replaced.map_or("joins".to_owned(), |old| format!("replaces node {old}"));
+                format!(
+                    "node {} ({}) {step}{}",
+                    node.node_id,
+                    node.name,
+                    to_compare(node.admission_optional.as_deref())
+                )
+            }
+            RosterPayload::Readmit(id, it) => format!(
+                "admit node {id} again, with the fingerprint {}",
+                it.fingerprint()
+            ),
             RosterPayload::Promote(id) => format!("node {id} becomes a voter"),
             RosterPayload::Remove(id) => format!("node {id} leaves"),
         },
@@ -167,20 +174,45 @@ fn grant(change: &GrantPayload) -> String {
 fn subject_change(change: &SubjectPayload) -> String {
     match change {
         SubjectPayload::Enrol(s) => format!("enrol {} with key {}", s.subject_id, s.public_key),
-        SubjectPayload::Rotate(s) if s.admission_optional.is_some() => {
-            format!("renew the admission of {}", s.subject_id)
+        SubjectPayload::Readmit(id, it) => format!(
+            "admit {id} again, with the fingerprint {}",
+            it.fingerprint()
+        ),
+        SubjectPayload::Rescope(id, scopes) => {
+            format!("the scopes of {id} become {}", terms::list(scopes))
         }
         SubjectPayload::Rotate(s) => {
             format!("give {} the key {}", s.subject_id, s.public_key)
         }
         SubjectPayload::Revoke(subject) => format!("revoke {subject}"),
-        SubjectPayload::Admit(it) => format!(
-            "admit {} as {}",
-            it.subject.subject_id, it.subject.actor_kind
-        ),
+        SubjectPayload::Admit(it) => {
+            let subject = &it.subject;
+            let mut text = format!(
+                "admit {} as {}{}",
+                subject.subject_id,
+                subject.actor_kind,
+                to_compare(subject.admission_optional.as_deref())
+            );
+            for key in &it.human_keys {
+                text += &format!(", and the passkey {}", key.fingerprint());
+            }
+            if let Some(promotion) = &it.grant_optional {
+                text += &format!(", and a first grant at {}", promotion.grant.max_tier);
+            }
+            text
+        }
         SubjectPayload::AddRepository(it) => format!(
-            "add repository {} with gate {}",
-            it.repository.name, it.gate.subject_id
+            "add repository {} with gate {}{}",
+            it.repository.name,
+            it.gate.subject_id,
+            to_compare(it.gate.admission_optional.as_deref())
         ),
     }
+}
+
+/// The fingerprint that persons compare with the newcomer's, as the end of a sentence.
+fn to_compare(admission: Option<&AdmissionV1>) -> String {
+    admission.map_or_else(String::new, |it| {
+        format!(", with the fingerprint {}", it.fingerprint())
+    })
 }

@@ -35,7 +35,8 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
             SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => subject(it),
             SubjectPayload::Admit(it) => admit(it),
             SubjectPayload::AddRepository(it) => repository(it),
-            SubjectPayload::Revoke(_) => Vec::new(),
+            SubjectPayload::Readmit(_, it) => admission(Some(it)),
+            SubjectPayload::Revoke(_) | SubjectPayload::Rescope(..) => Vec::new(),
         },
         ActionPayload::KeyChange(change) => match &**change {
             KeyPayload::Enrol(it) | KeyPayload::Rotate(_, it) => human_key(it),
@@ -665,7 +666,7 @@ fn term(name: &'static str, value: impl Display) -> Term {
 
 /// The items, or `nothing` for an empty list. An empty list allows nothing (M1-I8), so a person
 /// must read it that way.
-fn list<T: Display>(items: &[T]) -> String {
+pub(super) fn list<T: Display>(items: &[T]) -> String {
     joined(items.iter().map(ToString::to_string))
 }
 

@@ -169,7 +169,13 @@ impl Writer<'_> {
                 source: process_folder.shared_file(&format!("repositories/{repository}.git")),
                 repository,
                 more: BTreeMap::new(),
-                hosts: Vec::new(),
+                hosts: vec![verifiers::GitHost {
+                    prefix: process_folder
+                        .shared_file("repositories/")
+                        .display()
+                        .to_string(),
+                    ..verifiers::GitHost::default()
+                }],
             };
             let files = self.files(&process_folder);
             let (addresses, genesis) = (&self.addresses, self.genesis);
