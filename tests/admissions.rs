@@ -1,10 +1,13 @@
 //! Admissions with bad input, landings that persons decide, and a revoked gate, on a development organism. The good
 //! cases on a production organism are in `founding`.
 
+use std::path::Path;
+
 use redlatch_tests::cluster::STEP_TIMEOUT;
-use redlatch_tests::eventually;
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
-use redlatch_tests::process::Answer;
+use redlatch_tests::process::{Answer, Process, command};
+use redlatch_tests::{binary, eventually};
+use rustix::process::Signal;
 use serde_json::Value;
 
 const REFUSED: i32 = 3;
@@ -64,7 +67,7 @@ fn an_admission_that_is_cut_off_declined_or_misplaced_leaves_nothing_half_done()
     cut_off();
     let first = waiting(&organism, "");
     decline(&organism, &first, "unknown");
-    assert!(!std::path::Path::new(&file).exists());
+    assert!(!Path::new(&file).exists());
     cut_off();
     let second = waiting(&organism, &first);
     organism.approve("approver", &second).assert_exit(0, &[]);
@@ -112,6 +115,28 @@ fn a_node_that_never_comes_stays_a_learner_until_it_is_removed() {
     organism.approve_command(&["node", "remove", "n4"]);
     let nodes = done(&organism, "governance")["nodes"].to_string();
     assert!(nodes.contains("n2") && !nodes.contains("n4"), "{nodes}");
+}
+
+#[test]
+fn dev_starts_again_after_a_node_was_replaced() {
+    let mut organism = Organism::start("replaced");
+    done(&organism, "admit n4 --new node --replaces n2");
+    organism.kill_all();
+    for log in ["joining.log", "again.log"] {
+        let mut dev = command(&binary("redlatch"));
+        dev.args(["dev", "--ready-within", "600"])
+            .arg(organism.organism_folder());
+        let mut dev = Process::start(&mut dev, Path::new(&organism.path(log)));
+        eventually("all processes are ready without n2", STEP_TIMEOUT, || {
+            let nodes = as_operator(&organism, "governance").out;
+            (dev.output().contains("ready; try")
+                && nodes.contains("n4")
+                && !nodes.contains("\"n2\""))
+            .then_some(())
+        });
+        dev.signal(Signal::TERM);
+        assert!(dev.wait("redlatch dev stops").success());
+    }
 }
 
 #[test]

@@ -169,4 +169,15 @@ mod tests {
         );
         assert!(variables.contains(&("GIT_CONFIG_VALUE_0", header.into())));
     }
+
+    #[test]
+    fn a_folder_counts_from_the_configuration_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("host.toml");
+        std::fs::write(&path, "prefix = './v1/../repositories/'").unwrap();
+        let host: HostConfig = config::load(&config::Sources::none().file(&path)).unwrap();
+        let at = |it| folder.path().join(it).display().to_string();
+        assert!(host.check().is_ok() && host.allows(&at("repositories/web.git")));
+        assert!(!host.allows(&at("repositories-b/web.git")));
+    }
 }
