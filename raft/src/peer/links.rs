@@ -376,6 +376,8 @@ mod tests {
             log_key: key,
             cosigner_key: key,
             record_key: key,
+            admission_optional: None,
+            joining_optional: None,
         };
         let party = PinnedParty {
             name: Name::new("party").expect("a name"),

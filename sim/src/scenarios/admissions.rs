@@ -19,6 +19,8 @@ use crate::world::{Failure, World};
 
 /// How long a change of the organism may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
+/// How long the verifiers may take to learn a roster. An earlier ballot ends, and only `land` would propose again.
+const LEARNING_TIME: Duration = Duration::from_secs(2);
 
 /// Forged changes come between the decided ones. At the end a second founding node dies, so every party needs the new one.
 pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failure> {
@@ -42,6 +44,7 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failur
     expect(!is_removed, || {
         "a node has left before its successor could vote".to_owned()
     })?;
+    world.run(LEARNING_TIME).await?;
     land(
         world,
         &parties,
@@ -56,6 +59,7 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Counts, Failur
     world
         .until("the dead node has left", CHANGE_TIMEOUT, is_replaced)
         .await?;
+    world.run(LEARNING_TIME).await?;
     land(world, &parties, &load, FREE_AGENT, "after the replacement").await?;
     world.run(Duration::from_secs(5)).await?;
     world.apply_fault(Fault::Kill(leader));

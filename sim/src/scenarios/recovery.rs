@@ -233,14 +233,15 @@ fn record_beginning(world: &World, node: u64, seeded: &Seeded) {
     History::observe(beginnings, seeded.history, seeded.digest, node);
 }
 
-/// The dismissed agent asks until the journal answers. The journal must refuse its key.
+/// The dismissed agent asks until the journal answers. The journal must refuse its key. It borrows another agent's
+/// connection, because the nodes refuse its own calls before the journal sees them.
 async fn check_revoked_key(world: &mut World, load: &Workload) -> Result<(), Failure> {
     let what = "the restored nodes have a leader";
     world.until(what, STEP_TIMEOUT, World::leader).await?;
     let answered = run_outside(world, {
         let load = load.clone();
         async move {
-            let nodes = load.nodes(Role::Client, &agent_name(DISMISSED_AGENT), None);
+            let nodes = load.nodes(Role::Client, &agent_name(FREE_AGENT), None);
             let mut rng = load.rng("dismissed");
             let refused = load.counts().of("refused");
             while load.counts().of("refused") == refused {
