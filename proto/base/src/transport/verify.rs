@@ -82,7 +82,7 @@ struct Verifier {
     admission: Admission,
     /// The role for which a pinned key suffices if the certificate is not valid now.
     pin_suffices: Option<Role>,
-    /// Whether a pinned or admitted key suffices, whoever has signed its certificate.
+    /// Whether a pinned or admitted key suffices, without a check of the issuer.
     key_suffices: bool,
 }
 
