@@ -190,19 +190,7 @@ fn payload(it: &ActionPayload) -> Value {
             GrantPayload::Renew(it) => json!({ "renew": renewal(it) }),
             GrantPayload::Restore(it) => json!({ "restore": restoration(it) }),
         },
-        ActionPayload::SubjectChange(it) => match &**it {
-            SubjectPayload::Enrol(it) => json!({ "enrol": subject(it) }),
-            SubjectPayload::Rotate(it) => json!({ "rotate": subject(it) }),
-            SubjectPayload::Revoke(it) => json!({ "revoke": { "subject_id": text(it) } }),
-            SubjectPayload::Admit(it) => json!({ "admit": admit(it) }),
-            SubjectPayload::AddRepository(it) => json!({ "add_repository": repository(it) }),
-            SubjectPayload::Rescope(id, scopes) => {
-                json!({ "rescope": { "subject_id": text(id), "scopes": scopes.iter().map(text).collect::<Vec<_>>() } })
-            }
-            SubjectPayload::Readmit(id, it) => {
-                json!({ "readmit": { "subject_id": text(id), "admission": admission(it) } })
-            }
-        },
+        ActionPayload::SubjectChange(it) => subject_change(it),
         ActionPayload::KeyChange(it) => match &**it {
             KeyPayload::Enrol(it) => json!({ "enrol": human_key(it) }),
             KeyPayload::Rotate(old, it) => {
@@ -227,6 +215,22 @@ fn payload(it: &ActionPayload) -> Value {
                 observed_head: hex,
             }
         ),
+    }
+}
+
+fn subject_change(change: &SubjectPayload) -> Value {
+    match change {
+        SubjectPayload::Enrol(it) => json!({ "enrol": subject(it) }),
+        SubjectPayload::Rotate(it) => json!({ "rotate": subject(it) }),
+        SubjectPayload::Revoke(it) => json!({ "revoke": { "subject_id": text(it) } }),
+        SubjectPayload::Admit(it) => json!({ "admit": admit(it) }),
+        SubjectPayload::AddRepository(it) => json!({ "add_repository": repository(it) }),
+        SubjectPayload::Rescope(id, scopes) => {
+            json!({ "rescope": { "subject_id": text(id), "scopes": scopes.iter().map(text).collect::<Vec<_>>() } })
+        }
+        SubjectPayload::Readmit(id, it) => {
+            json!({ "readmit": { "subject_id": text(id), "admission": admission(it) } })
+        }
     }
 }
 

@@ -81,25 +81,7 @@ pub fn what(payload: &ActionPayload) -> String {
             KeyPayload::Rotate(old, key) => format!("replace key {old} of {}", key.subject_id),
             KeyPayload::Revoke(old) => format!("revoke key {old}"),
         },
-        ActionPayload::RosterChange(change) => match &**change {
-            RosterPayload::Join(node) => {
-                let replaced = node.joining_optional.and_then(|it| it.replaces_optional);
-                let step =
-                    replaced.map_or("joins".to_owned(), |old| format!("replaces node {old}"));
-                format!(
-                    "node {} ({}) {step}{}",
-                    node.node_id,
-                    node.name,
-                    to_compare(node.admission_optional.as_deref())
-                )
-            }
-            RosterPayload::Readmit(id, it) => format!(
-                "admit node {id} again, with the fingerprint {}",
-                it.fingerprint()
-            ),
-            RosterPayload::Promote(id) => format!("node {id} becomes a voter"),
-            RosterPayload::Remove(id) => format!("node {id} leaves"),
-        },
+        ActionPayload::RosterChange(change) => roster_change(change),
         ActionPayload::VerifierSetChange(verifiers) => {
             let names: Vec<String> = verifiers
                 .iter()
@@ -130,6 +112,27 @@ pub fn what(payload: &ActionPayload) -> String {
                 format!("from {} to {}", head(old), head(new))
             })
         }
+    }
+}
+
+fn roster_change(change: &RosterPayload) -> String {
+    match change {
+        RosterPayload::Join(node) => {
+            let replaced = node.joining_optional.and_then(|it| it.replaces_optional);
+            let step = replaced.map_or("joins".to_owned(), |old| format!("replaces node {old}"));
+            format!(
+                "node {} ({}) {step}{}",
+                node.node_id,
+                node.name,
+                to_compare(node.admission_optional.as_deref())
+            )
+        }
+        RosterPayload::Readmit(id, it) => format!(
+            "admit node {id} again, with the fingerprint {}",
+            it.fingerprint()
+        ),
+        RosterPayload::Promote(id) => format!("node {id} becomes a voter"),
+        RosterPayload::Remove(id) => format!("node {id} leaves"),
     }
 }
 
