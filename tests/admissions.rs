@@ -199,6 +199,42 @@ fn a_waiting_landing_is_proposed_again_after_a_change_and_never_after_a_red() {
 }
 
 #[test]
+fn a_node_that_missed_a_revocation_refuses_the_subject_once_it_is_back() {
+    let mut organism = Organism::start("missed-revocation");
+    done(&organism, "admit sam --new agent");
+
+    let mut command = command(&binary("redlatch"));
+    command
+        .arg("--dir")
+        .arg(organism.organism_folder())
+        .args(["--as", "sam", "journal", "tail", "--from", "0", "--follow"]);
+    let mut reader = Process::start(&mut command, Path::new(&organism.path("reader.log")));
+    eventually("the stream is open", STEP_TIMEOUT, || {
+        reader.output().contains("activated").then_some(())
+    });
+
+    organism.suspend("n3");
+    organism.propose_and_approve(&["subject", "revoke", "sam"]);
+    organism.resume("n3");
+    assert!(!reader.wait("the stream ends").success());
+    assert!(
+        reader.output().contains("sam is revoked"),
+        "{}",
+        reader.output()
+    );
+    eventually("n3 has the revocation", STEP_TIMEOUT, || {
+        let status = organism.status();
+        let size = |node: usize| &status["nodes"][node]["tree_size"];
+        (!size(2).is_null() && size(2) == size(0) && size(2) == size(1)).then_some(())
+    });
+    organism.kill("n1");
+    organism.kill("n2");
+    organism
+        .tool_as("sam", &[], &["journal", "tail", "--from", "0"])
+        .assert_exit(REFUSED, &["sam is revoked"]);
+}
+
+#[test]
 fn a_revoked_gate_still_undoes_a_landing_and_reads_no_journal() {
     let organism = Organism::start("revoked-gate");
     let first = organism.commit("first");
