@@ -10,11 +10,11 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
 
-product=(--bins -p redlatch -p redlatch-node -p redlatch-verifier -p redlatch-sentinel -p redlatch-actuator)
+product=(--bins -p redlatch -p redlatch-node -p redlatch-verifier -p redlatch-sentinel -p redlatch-actuator -p redlatch-runner)
 case "${1:-}" in
     product)
         # The tests need fast services, and one demo does not. Optimising them takes two minutes of processor time.
-        for service in node verifier sentinel actuator; do
+        for service in node verifier sentinel actuator runner; do
             product+=(--config "profile.dev.package.redlatch-$service.opt-level=0")
         done
         cargo build "${product[@]}" "${@:2}"

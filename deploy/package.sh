@@ -27,7 +27,7 @@ if ! command -v dpkg-deb >/dev/null 2>&1; then
     exit 2
 fi
 
-processes=(node verifier sentinel actuator)
+processes=(node verifier sentinel actuator runner)
 if [ -z "$binaries" ]; then
     deploy/build.sh release
     binaries="$CARGO_TARGET_DIR/release"
@@ -140,6 +140,7 @@ for process in "${processes[@]}"; do
         put 644 "usr/share/doc/$name/examples" deploy/systemd/beside-a-node.conf
         needs="$needs, git"
     fi
+    if [ "$process" = runner ]; then needs="$needs, git, bubblewrap (>= 0.8), util-linux"; fi
     package "$name" "$needs" "$process of a redlatch organism"
 done
 echo "packages: $out"

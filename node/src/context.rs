@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use crate::clock::ClockFitness;
 use crate::coordinator::{PartyClients, Progress, Support};
 use crate::disk::DiskMonitor;
+use crate::dispatch::Dispatch;
 use crate::metrics::NodeMetrics;
 use crate::pending_reds::PendingReds;
 use crate::service::StateDigestCache;
@@ -45,6 +46,8 @@ pub(crate) struct NodeContext<E> {
     pub(crate) progress: Progress,
     /// Approvals and receipts that callers have sent for decisions.
     pub(crate) support: Mutex<Support>,
+    /// Which runner runs which job.
+    pub(crate) dispatch: Mutex<Dispatch>,
     /// Clients for verifiers and sentinel. Set by `NodeProcess::coordinate`.
     pub(crate) parties: OnceLock<Arc<PartyClients>>,
     /// Whether too few witnesses have cosigned the last head that this node sent them.
@@ -56,6 +59,11 @@ pub(crate) struct NodeContext<E> {
 }
 
 impl<E> NodeContext<E> {
+    /// Which runner runs which job. Never hold this lock across an await.
+    pub(crate) fn dispatch(&self) -> MutexGuard<'_, Dispatch> {
+        self.dispatch.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Approvals and receipts that callers have sent. Never hold this lock across an await.
     pub(crate) fn support(&self) -> MutexGuard<'_, Support> {
         self.support.lock().unwrap_or_else(PoisonError::into_inner)

@@ -45,6 +45,7 @@ use crate::context::NodeContext;
 use crate::view::persons_required;
 
 use advice::AdviceRequests;
+pub(crate) use ballot::long_ballot_ms;
 pub use parties::PartyAddresses;
 pub(crate) use parties::{Party, PartyClients, WitnessAnswer};
 pub(crate) use progress::{Progress, counted_vote, unopened_vote};
@@ -56,7 +57,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const STEP_DEADLINE: Duration = Duration::from_secs(10);
 /// Pause before a step is repeated that was refused or has no outcome.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// Most intents in progress at a time. An intent that is already decided does not wait for a place.
+/// Most decisions in progress in each of two lanes: ballots on day-to-day work, which can take
+/// minutes, and all others. An intent that is already decided does not wait for a place.
 const RUNNING_STEPS_MAX: usize = 32;
 /// Most commands that one task proposes after a decision: PREPARE, COMMIT, Activate, and one of them
 /// again if it came too early.
@@ -87,6 +89,8 @@ impl Due {
 /// The running step of an intent.
 struct Running {
     due: Due,
+    /// Whether it is a ballot on day-to-day work.
+    is_slow: bool,
     task: JoinHandle<()>,
     /// Set once the step has ended, with any outcome.
     ended: Arc<AtomicBool>,
@@ -196,8 +200,16 @@ fn start_due_steps<E: Engine>(
     for (digest, due) in due {
         let is_undecidable = due.decides() && context.progress.is_over(&digest);
         let is_busy = running.contains_key(&digest) || paused.contains_key(&digest);
-        let is_full = due.decides() && running.len() >= RUNNING_STEPS_MAX;
-        if is_undecidable || is_busy || is_full {
+        if is_undecidable || is_busy {
+            continue;
+        }
+        let is_slow = due == Due::Ballot
+            && context.raft.read(|state| {
+                let live = state.authority.intents.get(&digest);
+                live.is_some_and(|it| it.intent.action.is_operational())
+            });
+        let lane = running.values().filter(|it| it.is_slow == is_slow);
+        if due.decides() && lane.count() >= RUNNING_STEPS_MAX {
             continue;
         }
         let (context, parties) = (Arc::clone(context), Arc::clone(parties));
@@ -218,7 +230,15 @@ fn start_due_steps<E: Engine>(
             // Without a decision, no step follows.
             propose_next_steps(&context, digest).await;
         });
-        running.insert(digest, Running { due, task, ended });
+        running.insert(
+            digest,
+            Running {
+                due,
+                is_slow,
+                task,
+                ended,
+            },
+        );
     }
 }
 

@@ -32,6 +32,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::OpenChallenge,
             CommandKind::Mission,
             CommandKind::AnswerMission,
+            CommandKind::RequestCheck,
         ],
         Role::Operator => &[
             CommandKind::FreezeIntent,
@@ -42,6 +43,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::RootAct,
             CommandKind::Mission,
             CommandKind::AnswerMission,
+            CommandKind::RequestCheck,
         ],
         Role::Gate => &[CommandKind::ClaimEffect, CommandKind::ReportOutcome],
         Role::Verifier => &[CommandKind::ActivateQuorumKey, CommandKind::CountBoot],
@@ -53,7 +55,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::FinishSafety,
             CommandKind::ProveStopPath,
         ],
-        Role::Runner => &[CommandKind::VerifyMission],
+        Role::Runner => &[CommandKind::VerifyMission, CommandKind::ReportCheck],
         Role::Node => &[],
     }
 }

@@ -30,6 +30,7 @@ mod context;
 pub mod coordinator;
 pub mod data_folder;
 mod disk;
+mod dispatch;
 pub mod drivers;
 pub mod files;
 mod fitness;

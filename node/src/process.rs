@@ -167,6 +167,7 @@ impl<E: Engine> NodeProcess<E> {
             genesis_roster: genesis.roster,
             progress: Progress::default(),
             support: Mutex::default(),
+            dispatch: Mutex::default(),
             parties: OnceLock::new(),
             witnesses_missing: AtomicBool::new(false),
             state_digest_cache: StateDigestCache::default(),

@@ -8,6 +8,7 @@
 //! Every caller with a certificate of the organism or an admission may read, until it is revoked.
 
 mod access;
+mod checks;
 mod cluster;
 mod earlier;
 mod governance;
@@ -152,6 +153,22 @@ impl<E: Engine> Authority for AuthorityService<E> {
         self.caller(&request, Access::Enrolled)?;
         let answer = missions::missions(&self.0, request.get_ref()).await?;
         Ok(Response::new(answer))
+    }
+
+    async fn checks(
+        &self,
+        request: Request<v1::ChecksRequest>,
+    ) -> Result<Response<v1::ChecksResponse>, Status> {
+        self.caller(&request, Access::Enrolled)?;
+        checks::checks(&self.0, request.get_ref()).map(Response::new)
+    }
+
+    async fn work(
+        &self,
+        request: Request<v1::WorkRequest>,
+    ) -> Result<Response<v1::WorkResponse>, Status> {
+        let caller = self.caller(&request, Access::Enrolled)?;
+        checks::work(&self.0, &caller, request.into_inner()).map(Response::new)
     }
 
     async fn support(

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use redlatch_ballot::FrozenIntent;
 use redlatch_service::store::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{
-    ActorKind, AutonomyGrantV1, ClientIdentityV1, RepositoryV1, VoteVerdict,
+    ActorKind, AutonomyGrantV1, CheckV1, ClientIdentityV1, RepositoryV1, VoteVerdict,
 };
 use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, Name, PublicKey, SubjectId};
 
@@ -116,11 +116,42 @@ fn read_case<S: Store>(
             repository_url: url.transpose()?.flatten(),
             admitted_runners: runners.transpose()?.unwrap_or_default(),
             ended_keys: ended_keys(view)?,
+            checks: Vec::new(),
             past: count_history(view, &frozen, known)?,
             frozen,
             nonce,
         })
     })
+}
+
+/// Adds those of the constitution's checks to a case that its landing needs.
+///
+/// # Errors
+/// [`StorageError`].
+pub(crate) fn with_checks<S: Store>(
+    store: &S,
+    mut case: Case,
+    checks: &[CheckV1],
+) -> Result<Case, StorageError> {
+    let frozen = Arc::clone(&case.frozen);
+    let land = frozen.intent().payload.land();
+    for check in checks
+        .iter()
+        .filter(|it| land.is_some_and(|land| it.covers(&land.resource)))
+    {
+        let mut keys = BTreeSet::new();
+        for name in &check.runners {
+            let subject = |view: &dyn Reader| {
+                row::<ClientIdentityV1>(view, SUBJECTS, name.as_str().as_bytes(), "subject")
+            };
+            let runner = store
+                .read(subject)?
+                .filter(|it| it.actor_kind == ActorKind::Runner);
+            keys.extend(runner.map(|it| it.public_key));
+        }
+        case.checks.push((check.clone(), keys));
+    }
+    Ok(case)
 }
 
 /// Keys of the runners that persons have admitted for this repository.

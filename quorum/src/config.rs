@@ -179,6 +179,7 @@ fn unreadable_paths(config: &VerifierConfig) -> Vec<PathBuf> {
         &config.keys.share_passphrase,
         &config.tls.key,
         &config.evaluate.http.key,
+        &config.evaluate.model.key_file,
     ];
     let hosts = config.evaluate.git.hosts.iter();
     let logins = hosts.flat_map(|host| [&host.token_file, &host.ssh_key]);

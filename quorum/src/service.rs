@@ -247,6 +247,7 @@ impl<S: Store> Verifier for VerifierService<S> {
             verifier: self.0.name.clone(),
             public_key_package: package.map(|it| it.to_canonical()),
             can_sign: self.0.signer.can_sign().await,
+            evaluation_ms: self.0.signer.evaluation_ms(),
         }))
     }
 

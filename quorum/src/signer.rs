@@ -35,7 +35,7 @@ use redlatch_service::failpoint;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
-use redlatch_types::records::{FindingsV1, SealSheetV1};
+use redlatch_types::records::{CheckV1, FindingsV1, SealSheetV1};
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, VerifierId};
 use tokio::sync::Mutex;
 
@@ -90,6 +90,8 @@ struct SignerState {
     rng: ChaCha20Rng,
     /// The public key package of the share in force.
     public: Option<PublicKeyPackageV1>,
+    /// The checks of the constitution in force.
+    checks: Arc<[CheckV1]>,
 }
 
 /// Votes and signs for this verifier.
@@ -145,6 +147,7 @@ impl<S: Store> Signer<S> {
             verifier: parts.verifier,
             rng: parts.rng,
             public: None,
+            checks: Arc::default(),
         };
         Signer {
             writer: BallotWriter::new(parts.store.clone(), parts.vault),
@@ -186,6 +189,7 @@ impl<S: Store> Signer<S> {
             state.public = share.as_ref().map(|it| it.public().clone());
             self.metrics
                 .set_key_epoch(terms.quorum_key().map(|key| key.epoch));
+            state.checks = trust.in_force().constitution.checks.as_slice().into();
             state.verifier.adopt(terms, share);
             let epoch = trust.in_force().autonomy_epoch;
             state.verifier.observe_epoch(epoch);
@@ -404,6 +408,11 @@ impl<S: Store> Signer<S> {
         world::blocking(move || store::own_findings(&store, &digest)).await
     }
 
+    /// The longest time that an evaluator gets, in milliseconds.
+    pub(crate) fn evaluation_ms(&self) -> u64 {
+        u64::try_from(self.panel.deadline().as_millis()).unwrap_or(u64::MAX)
+    }
+
     /// Collects what this verifier knows about the intent.
     async fn case(
         &self,
@@ -412,8 +421,10 @@ impl<S: Store> Signer<S> {
     ) -> Result<Arc<Case>, VoteError> {
         let (store, frozen) = (self.store.clone(), Arc::clone(frozen));
         let active_evaluations = Arc::clone(&self.active_evaluations);
+        let checks = Arc::clone(&self.state.lock().await?.checks);
         let case = world::blocking(move || {
-            ballot_history::case(&store, &active_evaluations, frozen, nonce)
+            let case = ballot_history::case(&store, &active_evaluations, frozen, nonce)?;
+            ballot_history::with_checks(&store, case, &checks)
         })
         .await;
         case.map(Arc::new).map_err(|error| self.failed(&error))

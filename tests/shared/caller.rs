@@ -318,6 +318,8 @@ impl Signer {
             mission_id_optional: None,
             ingress: Ingress::Cli,
             asks_persons_optional: None,
+            base_optional: None,
+            waived_checks: Vec::new(),
         };
         let payload = Bytes(proposal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);

@@ -5,6 +5,7 @@
 //! them. Closing only standard output stops nothing, so a script can read the addresses and let the processes run.
 
 mod child;
+mod project;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -41,6 +42,8 @@ pub struct DevArguments {
     folder: PathBuf,
     #[command(flatten)]
     shape: init::Shape,
+    #[command(flatten)]
+    project: project::Project,
     /// How long the processes may take to become ready, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     ready_within: u64,
@@ -60,7 +63,7 @@ struct ProcessKind {
 const RESTARTS_MAX: usize = 3;
 
 /// All kinds, in the order in which they are started.
-const PROCESS_KINDS: [ProcessKind; 4] = [
+const PROCESS_KINDS: [ProcessKind; 5] = [
     ProcessKind {
         role: "node",
         place: "nodes",
@@ -84,6 +87,12 @@ const PROCESS_KINDS: [ProcessKind; 4] = [
         place: "sentinel",
         file: "sentinel.toml",
         binary: "redlatch-sentinel",
+    },
+    ProcessKind {
+        role: "runner",
+        place: "clients",
+        file: "runner.toml",
+        binary: "redlatch-runner",
     },
 ];
 
@@ -160,11 +169,13 @@ impl Process {
         let _waiting = waiting_for(format!("{}: http://{address}/readyz says why", self.name));
         loop {
             let (ready, page) = match page(address, "/readyz").await {
-                Ok((200, _)) => (true, String::new()),
-                Ok((_, page)) => (false, page),
+                Ok((code, page)) => (code == 200, page),
                 Err(error) => (false, error.to_string()),
             };
             if ready {
+                page.lines()
+                    .filter(|it| it.contains("WITHOUT isolation"))
+                    .for_each(|it| output::note(&format!("WARNING: {it}")));
                 return Ok(());
             }
             if let Some(failure) = self.child.failure(&self.name) {
@@ -198,8 +209,10 @@ fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<
 pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let folder = &arguments.folder;
     if init::is_empty(folder)? {
-        init::make(folder, &arguments.shape)?;
+        arguments.project.make(folder, &arguments.shape)?;
         output::note(&format!("created a new organism in {}", folder.display()));
+    } else {
+        arguments.project.check_existing(folder)?;
     }
     // Check that the folder contains an organism before changing anything in it.
     nodes(folder)?;
@@ -481,8 +494,14 @@ fn print_running(
             })
             .collect();
         let table = output::table(&["NAME", "ROLE", "PID", "LISTENS", "LOG"], &rows);
-        let dir = folder.display();
-        format!("{table}\nready; try `redlatch --dir {dir} status`. Ctrl-C stops all processes.\n")
+        let next = match processes.iter().any(|it| it.role == "runner") {
+            true => format!(
+                "commit in your clone, and run `redlatch --dir {} land`",
+                std::path::absolute(folder).unwrap_or_default().display()
+            ),
+            false => format!("try `redlatch --dir {} status`", folder.display()),
+        };
+        format!("{table}\nready; {next}. Ctrl-C stops all processes.\n")
     })
 }
 

@@ -11,7 +11,9 @@ use redlatch_terminal::{Done, output};
 const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Work",
-        &["land", "mission", "gate", "intent", "propose", "effect"],
+        &[
+            "land", "check", "mission", "gate", "intent", "propose", "effect",
+        ],
     ),
     ("Decide and stop", &["console", "approve", "decline", "red"]),
     (
@@ -53,7 +55,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
 ];
 
 const EXAMPLE: &str = "Example:
-  redlatch land --repo URL --ref main --commit HEAD --evidence test.receipt
+  redlatch land --rebase
 
 `redlatch help COMMAND` explains a command.";
 

@@ -11,17 +11,17 @@ use redlatch_types::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
 /// What to land, and where. `--config` names the configuration of the proposing subject.
 #[derive(Args)]
 pub(crate) struct Land {
-    /// Path or URL of the gated repository.
+    /// Path or URL of the gated repository. Default: the one in the configuration, or else the clone's remote.
     #[arg(long, value_name = "URL_OR_PATH")]
-    repo: String,
+    repo: Option<String>,
     /// The repository's name in grants. Not needed if --repo tells it, or if the subject may use only one.
     #[arg(long, value_name = "NAME")]
     repository: Option<Name>,
-    /// The branch: main, or refs/heads/main.
+    /// The branch: main, or refs/heads/main. Default: the one that the current branch follows, or else the default branch.
     #[arg(long = "ref", value_name = "REF")]
-    reference: String,
+    reference: Option<String>,
     /// The commit to land: an id, a branch, or any other name that git resolves in --source.
-    #[arg(long, value_name = "COMMIT")]
+    #[arg(long, value_name = "COMMIT", default_value = "HEAD")]
     commit: String,
     /// Local repository that contains the commit.
     #[arg(long, value_name = "PATH", default_value = ".")]
@@ -51,13 +51,19 @@ pub(crate) struct Land {
     /// Let persons decide if no grant reaches the landing.
     #[arg(long)]
     ask: bool,
+    /// If the branch has moved on, rebase the commit on it, and land the result. Your files and branches stay as they are.
+    #[arg(long, conflicts_with_all = ["evidence", "intent", "event_id"])]
+    rebase: bool,
+    /// Land without this named check; may be repeated. Persons then decide.
+    #[arg(long, value_name = "CHECK")]
+    waive: Vec<Name>,
 }
 
 pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
     let request = land::Land {
-        repo: arguments.repo,
+        repo: arguments.repo.unwrap_or_default(),
         repository: arguments.repository,
-        reference: arguments.reference,
+        reference: arguments.reference.unwrap_or_default(),
         commit: arguments.commit,
         source: arguments.source,
         evidence: arguments.evidence,
@@ -68,6 +74,8 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         wait: arguments.wait.map(Duration::from_secs),
         event_id: arguments.event_id,
         ask: arguments.ask,
+        rebase: arguments.rebase,
+        waive: arguments.waive,
     };
     let landed = common.client("agent")?.land(&request).await;
     let label = if landed.is_ok() { "landed" } else { "commit" };

@@ -12,6 +12,7 @@
 
 mod advice;
 mod approve;
+mod check;
 #[cfg(test)]
 mod digest_tests;
 mod effect;
@@ -155,6 +156,11 @@ enum Command {
     },
     /// Land a commit on a branch that a gate protects.
     Land(land::Land),
+    /// Show the named checks of a commit, and their logs.
+    Check {
+        #[command(subcommand)]
+        command: check::CheckCommand,
+    },
     /// Work on missions, which advance only on proof.
     Mission {
         #[command(subcommand)]
@@ -288,6 +294,7 @@ async fn run(arguments: Arguments) -> Done {
         Command::Found { command } => found::run(&command, &common).await,
         Command::Admit(arguments) => admit::run(&arguments, &common).await,
         Command::Install(arguments) => found::install::run(&arguments, common.output),
+        Command::Check { command } => check::run(command, &common).await,
         Command::Dev(arguments) => dev::run(&arguments, &common).await,
         Command::Doctor(arguments) => doctor::run(&arguments, common.output).await,
         Command::Certificate { command } => found::renew::run(&command, common.output),

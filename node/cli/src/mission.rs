@@ -63,6 +63,14 @@ pub(crate) enum MissionCommand {
         /// The new agent.
         agent: SubjectId,
     },
+    /// End your mission as failed.
+    GiveUp {
+        #[command(flatten)]
+        act: AgentAct,
+        /// Why the goal cannot be reached.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+    },
     /// Complete a mission, cancel a draft, or end a mission without success as a person.
     Close(person::Close),
     /// Show a mission with its steps, branches and events.
@@ -294,6 +302,7 @@ impl MissionCommand {
                 amount,
                 purpose,
             } => (act, Act::Spend(amount, purpose)),
+            MissionCommand::GiveUp { act, reason } => (act, Act::GiveUp(reason)),
             MissionCommand::Assign { act, agent } => (act, Act::Assign(agent)),
             MissionCommand::Close(it) => {
                 let ending = it.ending()?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use redlatch_client::propose::grants::{self, BUDGET, LIFE_S};
 use redlatch_client::propose::parse::scope;
-use redlatch_client::propose::{self, Change, Terms};
+use redlatch_client::propose::{self, CHECK_SECONDS, Change, Check, Terms};
 use redlatch_link::text::pasted_id;
 use redlatch_terminal::proposal::{Proposal, Subject};
 use redlatch_terminal::{Common, Done};
@@ -44,6 +44,8 @@ enum Kind {
         /// The edited constitution.
         file: PathBuf,
     },
+    /// Require a check of every landing, or change or remove one.
+    Check(NamedCheck),
     /// Reopen what a stop or an act of the root has frozen.
     Reset {
         /// What went wrong, and how it was repaired.
@@ -303,6 +305,7 @@ impl Propose {
             Kind::Key(KeyChange::Enrol { file }) => Change::EnrolKey(file),
             Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key, file),
             Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key),
+            Kind::Check(it) => Change::Check(it.into()),
             Kind::Constitution { file } => Change::Constitution(file),
             Kind::Reset { cause, grounds } => Change::Reset { cause, grounds },
             Kind::Resolve {
@@ -366,6 +369,49 @@ fn resolution(text: &str) -> Result<OutcomeKind, String> {
     match text.parse() {
         Ok(OutcomeKind::OutcomeUnknown) | Err(_) => Err("expected `done` or `failed`".to_owned()),
         Ok(outcome) => Ok(outcome),
+    }
+}
+
+/// A named check.
+#[derive(Args)]
+struct NamedCheck {
+    /// Name of the check, such as test.
+    name: Name,
+    /// The command, such as "make test".
+    #[arg(long, required_unless_present = "remove", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    command: Option<String>,
+    /// Remove the check.
+    #[arg(long, conflicts_with = "command")]
+    remove: bool,
+    /// The repository. Not needed if the organism has only one.
+    #[arg(long, value_name = "NAME")]
+    repository: Option<Name>,
+    /// The beginning of the names of its branches, such as main or release/; may be repeated. Default: all branches.
+    #[arg(long = "ref", value_name = "PREFIX")]
+    refs: Vec<String>,
+    /// How long the command may run.
+    #[arg(long, value_name = "SECONDS", default_value_t = CHECK_SECONDS)]
+    time_limit: u64,
+    /// A runner whose receipts count; may be repeated. Default: all runners of the repository.
+    #[arg(long = "runner", value_name = "NAME")]
+    runners: Vec<String>,
+    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Default: the
+    /// scripts in the command, and the usual settings of make, pytest, npm and cargo.
+    #[arg(long = "path", value_name = "PATTERN")]
+    paths: Vec<String>,
+}
+
+impl From<NamedCheck> for Check {
+    fn from(it: NamedCheck) -> Check {
+        Check {
+            repository: it.repository.map(|it| it.to_string()).unwrap_or_default(),
+            name: it.name.to_string(),
+            command: it.command.unwrap_or_default(),
+            refs: it.refs,
+            time_limit: it.time_limit,
+            runners: it.runners,
+            paths: it.paths,
+        }
     }
 }
 

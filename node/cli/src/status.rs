@@ -69,6 +69,9 @@ fn text(report: &Status) -> String {
     text.push_str(&nodes_table(&report.nodes));
     text.push('\n');
     text.push_str(&pins_text(&report.parties));
+    for name in &report.unchecked_repositories {
+        text.push_str(&format!("{name} has no named check, so any command counts there: see redlatch propose check --help\n"));
+    }
     for hint in &report.hints {
         text.push_str(&format!("hint: {hint}\n"));
     }

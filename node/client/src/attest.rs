@@ -10,8 +10,9 @@
 //! those of the commit. The command is not sandboxed: it runs with all rights of the caller. So runners need hosts of
 //! their own.
 
-mod checkout;
+pub(crate) mod checkout;
 mod children;
+pub(crate) mod isolated;
 mod pipes;
 mod shell;
 pub(crate) mod source;
@@ -26,7 +27,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, Destination};
 use redlatch_link::{build_id, world};
 use redlatch_types::records::{
-    ActorKind, ContractV1, GateFindingsV1, GateReceiptV1, GateVerdict, GitRef, LandPayload, Text,
+    ActorKind, GateFindingsV1, GateReceiptV1, GateVerdict, Text, candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 use rustix::process::Pid;
@@ -42,7 +43,8 @@ use crate::progress::{Progress, Reporter};
 use children::Children;
 use pipes::{FailedWriter, Script};
 
-pub(crate) use pipes::check_passable;
+pub use isolated::{Cache, Sandbox, Task, TaskEnd};
+pub use pipes::{check_passable, self_checking};
 
 /// Maximum size of the log. A command that writes more is stopped.
 const LOG_BYTES_MAX: u64 = 256 << 20;
@@ -92,33 +94,42 @@ pub struct Attest {
 pub struct DedicatedProcess;
 
 impl Attest {
-    /// The run that a mission's contract asks for. Its receipt refers to `reference`, which stands for the contract.
-    /// The run passes `pass_env` and may take `time_limit` seconds. An agent chose the command, so no policy may
-    /// require a check named `gate_id`.
-    pub(crate) fn of_contract(
-        contract: &ContractV1,
-        reference: Digest,
+    /// The run of a command on a commit of a repository, with nothing from the caller's environment.
+    pub(crate) fn of(
         gate_id: Name,
+        repository: &Name,
         repo: &str,
         commit: &str,
-        pass_env: &[String],
+        command: &Text,
         time_limit: u64,
     ) -> Attest {
         Attest {
             repo: repo.to_owned(),
-            repository: Some(contract.place.clone()),
+            repository: Some(repository.clone()),
             commit: commit.to_owned(),
-            command: contract.target.to_string(),
+            command: command.to_string(),
             gate_id,
             spec_version: "1".to_owned(),
             key_version: 1,
             expect: None,
-            pass_env: pass_env.to_vec(),
+            pass_env: Vec::new(),
             time_limit,
             out: PathBuf::new(),
             log: None,
-            evidence_refs: vec![reference],
+            evidence_refs: Vec::new(),
         }
+    }
+
+    /// The receipt that says why the claim of a candidate does not hold, although no command has run.
+    pub(crate) fn refutation(&self, candidate: Digest, reason: &str) -> GateReceiptV1 {
+        let run = Run::prevented(reason.to_owned());
+        receipt(
+            self,
+            Text::lossy(&self.command),
+            candidate,
+            findings(&run, None),
+            run.environment,
+        )
     }
 }
 
@@ -133,6 +144,8 @@ enum CommandEnd {
     TimeLimit(u64),
     /// The log had this many bytes, which is too large.
     LogLimit(u64),
+    /// The command was stopped or did not start, for this reason.
+    Stopped(String),
 }
 
 /// The result of a check.
@@ -171,6 +184,33 @@ struct Run {
     log: Vec<u8>,
 }
 
+impl Run {
+    /// A command that did not start. The reason is its log.
+    fn prevented(reason: String) -> Run {
+        let now = world::now_unix_ms();
+        Run {
+            log: format!("redlatch: {reason}\n").into_bytes(),
+            end: CommandEnd::Stopped(reason),
+            started_at: now,
+            ended_at: now,
+            environment: Digest::ZERO,
+        }
+    }
+}
+
+/// Says that a commit does not contain what its mission has landed. `None` if it does.
+fn lacks(git: &Git, commit: &ObjectId, landed: Option<&Bytes>) -> Option<String> {
+    let landed = &landed?.0;
+    let contains = ObjectId::of_bytes(landed)
+        .is_some_and(|(it, _)| git.is_ancestor(&it, commit).unwrap_or(false));
+    (!contains).then(|| {
+        format!(
+            "commit {commit} does not contain {}, which the mission has landed",
+            hex::encode(landed)
+        )
+    })
+}
+
 impl Client {
     /// Runs a check as a runner, and writes its log and its signed receipt.
     ///
@@ -199,7 +239,15 @@ async fn attest(
     // The receipt names the organism's epoch. Use the newest one that a node proves, or else the known one.
     let client = client.for_call().await?;
     let signer = client.signer_by_genesis().await?;
-    let checked = check(arguments, command, &signer, &outputs.log, client.reporter()).await?;
+    let checked = check(
+        arguments,
+        command,
+        None,
+        &signer,
+        &outputs.log,
+        client.reporter(),
+    )
+    .await?;
     let envelope = signer.seal(client.rosters().scope(), &checked.receipt);
     let bytes = envelope.to_canonical();
     outputs.receipt.write(&bytes, Access::Public)?;
@@ -260,13 +308,14 @@ pub(crate) fn destination(path: &Path, reporter: &Reporter) -> Result<Destinatio
     Ok(out)
 }
 
-/// Runs the command on the commit, and writes the log. Leaves no process and no checkout behind.
+/// Runs the command on the commit, which must contain `landed`, and writes the log. Leaves no process and no checkout behind.
 ///
 /// # Errors
 /// [`Failure`] if the command could not run, or if a signal cancelled the check. A command that fails is a result.
 pub(crate) async fn check(
     arguments: &Attest,
     command: Text,
+    landed: Option<&Bytes>,
     signer: &Signer,
     log_destination: &Destination,
     reporter: &Reporter,
@@ -281,8 +330,14 @@ pub(crate) async fn check(
     let log = log.unwrap_or_else(|| work.join("log"));
     let run = async {
         let script = Script::new(&arguments.command, &work.join("pipes"))?;
-        let tree = checkout::checkout(work, &arguments.repo, &id, format, reporter)?;
-        execute(arguments, &script, &children, work, &tree, &log).await
+        let git = checkout::fetched(work, &arguments.repo, &id, format, reporter)?;
+        if let Some(reason) = lacks(&git, &id, landed) {
+            let run = Run::prevented(reason);
+            file::replace_file(&log, &run.log, Access::Public)?;
+            return Ok(run);
+        }
+        checkout::check_out(&git, &id, format)?;
+        execute(arguments, &script, &children, work, git.folder(), &log).await
     };
     let run = run.await;
     checkout::remove(work, reporter);
@@ -295,7 +350,13 @@ pub(crate) async fn check(
     let environment = run.environment;
     Ok(Checked {
         advice: advice(&run.end, &run.log),
-        receipt: receipt(arguments, command, repository, &id, findings, environment),
+        receipt: receipt(
+            arguments,
+            command,
+            candidate_digest(&repository, &Bytes(id.bytes().to_vec())),
+            findings,
+            environment,
+        ),
     })
 }
 
@@ -468,7 +529,7 @@ fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
     let exit_code = match &run.end {
         CommandEnd::Exit(status) => status.code().and_then(|code| u64::try_from(code).ok()),
         CommandEnd::FailedInPipe(writer) => Some(writer.code.into()),
-        CommandEnd::TimeLimit(_) | CommandEnd::LogLimit(_) => None,
+        CommandEnd::TimeLimit(_) | CommandEnd::LogLimit(_) | CommandEnd::Stopped(_) => None,
     };
     GateFindingsV1 {
         verdict,
@@ -487,7 +548,7 @@ fn advice(end: &CommandEnd, log: &[u8]) -> Option<String> {
         CommandEnd::Exit(status) if status.success() && log.trim_ascii().is_empty() => {
             "a command must print something: append && echo ok".to_owned()
         }
-        CommandEnd::Exit(_) => return None,
+        CommandEnd::Exit(_) | CommandEnd::Stopped(_) => return None,
         CommandEnd::FailedInPipe(FailedWriter { command, code }) => {
             let condition = match *code {
                 BROKEN_PIPE => "if this command never ends by itself",
@@ -522,6 +583,7 @@ fn judge(end: &CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
         CommandEnd::FailedInPipe(FailedWriter { command, code }) => {
             return failed(format!("exit code {code} inside a pipe: {command}"));
         }
+        CommandEnd::Stopped(reason) => return failed(reason.clone()),
         CommandEnd::Exit(status) => status,
     };
     if let Some(signal) = status.signal() {
@@ -547,20 +609,10 @@ fn judge(end: &CommandEnd, wrote: bool, found: bool) -> (GateVerdict, String) {
 fn receipt(
     arguments: &Attest,
     command: Text,
-    repository: Name,
-    id: &ObjectId,
+    candidate: Digest,
     findings: GateFindingsV1,
     environment: Digest,
 ) -> GateReceiptV1 {
-    // The digest of a candidate does not depend on the branch.
-    let land = LandPayload {
-        resource: GitRef {
-            repository,
-            reference: Text::default(),
-        },
-        old: Bytes::default(),
-        new: Bytes(id.bytes().to_vec()),
-    };
     let ended_at = findings.ended_at_clock;
     GateReceiptV1 {
         gate_id: arguments.gate_id.clone(),
@@ -571,10 +623,11 @@ fn receipt(
         verdict_and_findings: findings,
         provider_key_version: arguments.key_version,
         receipt_id: random(),
-        release_candidate_digest: land.candidate_digest(),
+        release_candidate_digest: candidate,
         artifact_digests: Vec::new(),
         generated_at_clock: world::now_unix_ms().max(ended_at),
         evidence_refs: arguments.evidence_refs.clone(),
+        check_optional: None,
     }
 }
 

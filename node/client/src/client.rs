@@ -349,6 +349,11 @@ impl Client {
         &self.config.policy
     }
 
+    /// The certificate and key that this client connects with.
+    pub fn credentials(&self) -> &Credentials {
+        self.dialer.credentials()
+    }
+
     /// Holder and validity of the certificate that this process uses.
     pub fn certificate(&self) -> (String, Validity) {
         let credentials = self.dialer.credentials();

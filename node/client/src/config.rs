@@ -39,6 +39,9 @@ pub struct ClientConfig {
     /// Folder with the backup on this machine, of which `status` shows the age.
     #[serde(skip_serializing_if = "is_unset")]
     pub backup: PathBuf,
+    /// Path or URL of each gated repository, by its name in grants. Without an entry, a clone's remote counts.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub repositories: BTreeMap<String, RepositoryAddress>,
     /// What a runner may read for missions.
     #[serde(skip_serializing_if = "MissionSources::is_empty")]
     pub missions: MissionSources,
@@ -47,6 +50,12 @@ pub struct ClientConfig {
 }
 
 impl ClientConfig {
+    /// The configured path or URL of a repository.
+    pub fn address_of(&self, repository: &str) -> Option<&str> {
+        let of_missions = self.missions.repositories.get(repository);
+        Some(&of_missions.or(self.repositories.get(repository))?.0)
+    }
+
     /// Reads a configuration file. Variables of the process change nothing.
     ///
     /// # Errors

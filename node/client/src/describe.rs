@@ -94,6 +94,20 @@ fn end_or_effect(event: &Event) -> EventView {
             repository: it.name.to_string(),
             url: it.url.to_string(),
         },
+        Event::CheckRequested(job, _) => EventView::CheckRequested {
+            job: job.request.job_id().to_string(),
+            repository: job.check.repository.to_string(),
+            check: job.check.name.to_string(),
+            commit: hex::encode(&job.request.land.new.0),
+        },
+        Event::CheckReported(runner, receipt, _) => EventView::CheckReported {
+            job: receipt
+                .job_id()
+                .map(|it| it.to_string())
+                .unwrap_or_default(),
+            runner: runner.to_string(),
+            verdict: receipt.verdict_and_findings.verdict.to_string(),
+        },
         Event::EffectClaimed(id, marker, key, _) => EventView::EffectClaimed {
             transaction: id.to_string(),
             marker: marker.0.into(),

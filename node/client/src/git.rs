@@ -152,6 +152,12 @@ impl ObjectId {
         (lower && text.len() == format.digits() && some).then_some(ObjectId(bytes))
     }
 
+    /// The id with these bytes, and its format.
+    pub(crate) fn of_bytes(bytes: &[u8]) -> Option<(ObjectId, ObjectFormat)> {
+        let parse = |format| Some((ObjectId::parse(&hex::encode(bytes), format)?, format));
+        parse(ObjectFormat::Sha1).or_else(|| parse(ObjectFormat::Sha256))
+    }
+
     /// The bytes.
     pub fn bytes(&self) -> &[u8] {
         &self.0
@@ -217,6 +223,17 @@ impl Git {
         }
     }
 
+    /// Creates an empty repository without hooks in `folder`.
+    pub(crate) fn init(folder: &Path, format: ObjectFormat) -> Result<Git, GitError> {
+        let format = match format {
+            ObjectFormat::Sha1 => "--object-format=sha1",
+            ObjectFormat::Sha256 => "--object-format=sha256",
+        };
+        let git = Git::in_folder(folder);
+        git.run(&["init", "-q", "--template=", format, "."])?;
+        Ok(git)
+    }
+
     /// Prepares calls to a remote repository. The caller's environment and git configuration say how to connect:
     /// credentials, certificate authorities, proxies, ssh command and rewritten URLs.
     pub fn for_remote(&self) -> Git {
@@ -224,6 +241,11 @@ impl Git {
             is_remote: true,
             ..self.clone()
         }
+    }
+
+    /// The folder in which git runs.
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
     }
 
     /// Sets an additional environment variable.

@@ -2,7 +2,7 @@
 //!
 //! They are not proven. That is safe, because the journal judges every proposal itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL, classify};
 use redlatch_link::exit::ExitCode;
@@ -137,7 +137,7 @@ impl InForce {
         payload: &ActionPayload,
         now: u64,
     ) -> Option<&AutonomyGrantV1> {
-        if payload.needs_persons() {
+        if payload.needs_persons() || self.constitution.gets_other_checks_by(payload) {
             return None;
         }
         let (mode, clauses) = (self.epoch.active_mode, &self.constitution.policy_clauses);
@@ -200,6 +200,15 @@ impl InForce {
             && grant.action_classes.contains(&payload.class())
             && grant.risk_domains.contains(&action.risk)
             && scopes.any(|scope| resource.covered_by(scope))
+    }
+
+    /// The realms that have a gate, ascending.
+    pub(crate) fn gated_repositories(&self) -> Vec<&Name> {
+        let gates = self
+            .subjects
+            .iter()
+            .filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
+        Vec::from_iter(BTreeSet::from_iter(gates.flat_map(|it| &it.scopes)))
     }
 
     /// The only active gate of a realm.

@@ -254,6 +254,8 @@ pub fn proposal(
         mission_id_optional: None,
         ingress: Ingress::Cli,
         asks_persons_optional: None,
+        base_optional: None,
+        waived_checks: Vec::new(),
     })
 }
 

@@ -1,9 +1,9 @@
 //! Gets a commit decided, and then moves its branch.
 //!
 //! ```text
-//!   candidate, evidence ─▶ gate   FreezeIntent ─▶ journal ─▶ authorized ▸ prepared ▸ committed
-//!   content of Git LFS                                        │ each step read back
-//!   branch, with the intent ─▶ gate ◀─────────────────────────┘        effect reported
+//!   candidate, evidence, Git LFS ─▶ gate
+//!   named checks ─▶ runners ─▶ receipts ─▶ FreezeIntent ─▶ authorized ▸ prepared ▸ committed
+//!   branch, with the intent ─▶ gate ◀───────────────────────────────────────────────┘
 //! ```
 //!
 //! A gate is the program in front of a git repository that moves a branch only for a committed intent. This call
@@ -11,16 +11,20 @@
 //! withdraws the intent.
 
 mod branch;
+mod checks;
 mod decision;
 mod evidence;
 mod gate_claim;
 mod lfs;
-mod push;
+mod rebase;
 mod resume;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use checks::Checked;
+use redlatch_gate::push::EVIDENCE;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_types::records::{GitRef, LandPayload, OutcomeKind};
@@ -31,13 +35,15 @@ use redlatch_types::{
 use crate::answer::{Decimal, Landed};
 use crate::client::request::Request;
 use crate::client::{Client, Signer, TIME_LIMIT_MAX};
+use crate::clone::{self, Remote};
 use crate::failure::{Failure, Unsuccessful, refused, usage};
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
-use crate::in_force::{InForce, repository_at};
+use crate::in_force::InForce;
 use crate::intent::cause::Circumstances;
 use crate::intent::watch::{CommitLeaf, Watch};
 use crate::mission;
 use crate::progress::Progress;
+use crate::push;
 use decision::{Proposer, accepted_intent};
 use evidence::Evidence;
 
@@ -47,17 +53,19 @@ const WAIT: Duration = Duration::from_secs(120);
 const REPORT_WAIT: Duration = Duration::from_secs(10);
 /// First pause before a step is retried that an outage has prevented.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// How often a landing is rebased at most.
+const RACES_MAX: u32 = 64;
 /// Longest pause between two pushes.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// What to land, and where.
 #[derive(Clone, Debug)]
 pub struct Land {
-    /// Path or URL of the gated repository.
+    /// Path or URL of the gated repository. If empty, the configuration or the remote of `source` says it.
     pub repo: String,
     /// The repository's name in grants. Not needed if `repo` tells it, or if the subject may use only one.
     pub repository: Option<Name>,
-    /// The branch: main, or refs/heads/main.
+    /// The branch: main, or refs/heads/main. If empty, the one that the current branch follows, or else the default branch.
     pub reference: String,
     /// The commit to land: an id, a branch, or any other name that git resolves in `source`.
     pub commit: String,
@@ -80,6 +88,10 @@ pub struct Land {
     pub event_id: Option<EventId>,
     /// Let persons decide if no grant reaches the landing.
     pub ask: bool,
+    /// If the branch has moved on, rebase the commit on it, and land the result.
+    pub rebase: bool,
+    /// Named checks without which persons are to decide.
+    pub waive: Vec<Name>,
 }
 
 impl Land {
@@ -99,6 +111,8 @@ impl Land {
             wait: None,
             event_id: None,
             ask: false,
+            rebase: false,
+            waive: Vec::new(),
         }
     }
 }
@@ -123,6 +137,8 @@ struct Plan<'a> {
     wait: Option<Duration>,
     /// Whether persons decide if no grant reaches the landing.
     ask: bool,
+    /// The waived checks, ascending.
+    waived: Vec<Name>,
 }
 
 /// Where a landing starts.
@@ -147,45 +163,93 @@ impl Client {
 }
 
 /// The answer, and the failure that the gate reports after the push. Begins again if a change to the organism voids the
-/// intent.
+/// intent, or if the commit is to be rebased on a landing that came first.
 async fn land(
     mut client: Client,
     mut arguments: Land,
 ) -> Result<(Landed, Option<Failure>), Failure> {
+    let mut races = 0;
     loop {
         let started = Monotonic::now();
         let (signer, in_force) = client.signer().await?;
         let circumstances = Circumstances::of(&client, &in_force).await?;
-        let plan = plan(&arguments, &client, &signer, &in_force).await;
-        let plan = plan.map_err(|it| client.with_event_id(it))?;
-        let failure = match attempt(&client, &signer, &in_force, &plan).await {
+        complete(&mut arguments, &client, &signer, &in_force)?;
+        let mut is_new = true;
+        let attempted = async {
+            let plan = plan(&arguments, &client, &signer, &in_force).await?;
+            is_new = matches!(plan.start, Start::Freeze(..));
+            attempt(&client, &signer, &in_force, plan).await
+        };
+        let failure = match attempted.await {
             Ok((answer, failure)) => {
                 return Ok((answer, failure.map(|it| client.with_event_id(it))));
             }
             Err(failure) => client.with_event_id(failure),
         };
-        let wait = plan.wait.map(|it| it.saturating_sub(started.elapsed()));
-        let may_repeat = matches!(plan.start, Start::Freeze(..)) && wait != Some(Duration::ZERO);
-        if !may_repeat
-            || !circumstances
-                .allow_another_proposal(&client, &failure)
-                .await
+        let wait = arguments
+            .wait
+            .map(|it| it.saturating_sub(started.elapsed()));
+        let has_lost = arguments.rebase && races < RACES_MAX && branch::has_lost_a_race(&failure);
+        if !is_new || wait == Some(Duration::ZERO) {
+            return Err(failure);
+        } else if has_lost {
+            races += 1;
+            world::sleep(RETRY_PAUSE).await;
+        } else if circumstances
+            .allow_another_proposal(&client, &failure)
+            .await
         {
+            let cause = "a change to the organism came between";
+            client.report(Progress::ProposingAgain(cause.to_owned()));
+        } else {
             return Err(failure);
         }
-        client.report(Progress::ProposingAgain(
-            "a change to the organism came between".to_owned(),
-        ));
-        // A name such as HEAD may mean another commit by now.
-        let commit = plan.commit.to_string();
-        arguments = Land {
-            commit,
-            wait,
-            event_id: None,
-            ..arguments
-        };
+        (arguments.wait, arguments.event_id) = (wait, None);
         client = client.for_call().await?;
     }
+}
+
+/// Fills in what the clone says, and rebases the commit if that is asked for. A name such as HEAD becomes an id, because
+/// it may mean another commit later.
+fn complete(
+    arguments: &mut Land,
+    client: &Client,
+    signer: &Signer,
+    in_force: &InForce,
+) -> Result<(), Failure> {
+    let git = Git::in_folder(&arguments.source);
+    let format = git.format().map_err(no_source)?;
+    let mut commit = git.resolve(&arguments.commit, format)?;
+    let remote = Remote::find(
+        client,
+        (signer, in_force),
+        &git,
+        arguments.repository.as_ref(),
+        &arguments.repo,
+    )?;
+    if arguments.reference.is_empty() {
+        arguments.reference = clone::branch(&git, &remote.address)?;
+    }
+    if arguments.rebase {
+        if !arguments.evidence.is_empty()
+            || arguments.intent.is_some()
+            || arguments.event_id.is_some()
+        {
+            return Err(usage(
+                "--rebase makes another commit, so it takes no --evidence, --intent or --event-id",
+            ));
+        }
+        let reference = branch::name(&git, &arguments.reference)?;
+        if let Some((head, rebased)) =
+            rebase::on_branch(&git, &remote.address, reference.as_str(), &commit, format)?
+        {
+            client.report(Progress::Rebased(head.to_string(), rebased.to_string()));
+            commit = rebased;
+        }
+    }
+    arguments.commit = commit.to_string();
+    (arguments.repository, arguments.repo) = (Some(remote.name), remote.address);
+    Ok(())
 }
 
 /// Gets one intent decided, and pushes its commit.
@@ -193,20 +257,28 @@ async fn attempt(
     client: &Client,
     signer: &Signer,
     in_force: &InForce,
-    plan: &Plan<'_>,
+    mut plan: Plan<'_>,
 ) -> Result<(Landed, Option<Failure>), Failure> {
     let branch = plan.land.resource.clone();
     client.report(Progress::Landing(plan.commit.to_string(), branch));
-    push_candidate(client, signer, plan).await?;
-    if matches!(plan.start, Start::Freeze(..)) {
-        branch::check_moves_forward(plan)?;
+    push_candidate(client, signer, &plan).await?;
+    let is_new = matches!(plan.start, Start::Freeze(..));
+    if is_new {
+        branch::check_moves_forward(&plan)?;
     }
-    lfs::upload(client, plan)?;
+    lfs::upload(client, &plan)?;
+    let mut checked = match is_new {
+        true => checks::collect(client, signer, in_force, &plan).await?,
+        false => Checked::default(),
+    };
+    plan.evidence.append(&mut checked.evidence);
+    let plan = &plan;
     let proposer = Proposer {
         client,
         signer,
         in_force,
         plan,
+        checked,
     };
     let (mut watch, commit_leaf) = proposer.commit().await?;
     let intent = watch.intent();
@@ -242,7 +314,10 @@ async fn plan<'a>(
     let commit = git.resolve(&arguments.commit, format)?;
     git.commit(&commit, format)?;
     let resource = GitRef {
-        repository: repository(arguments, signer, in_force)?,
+        repository: arguments
+            .repository
+            .clone()
+            .ok_or_else(|| signer.no_repository())?,
         reference: branch::name(&git, &arguments.reference)?,
     };
     // A repeat is the same request if commit and branch are the same, whatever names the user gave for them.
@@ -280,6 +355,7 @@ async fn plan<'a>(
         source: &arguments.source,
         format,
         remote: &arguments.repo,
+        waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
         land,
         commit,
         evidence,
@@ -301,44 +377,22 @@ fn no_source(error: GitError) -> Failure {
     }
 }
 
-fn repository(arguments: &Land, signer: &Signer, in_force: &InForce) -> Result<Name, Failure> {
-    match (&arguments.repository, &signer.subject.scopes[..]) {
-        (Some(name), _) => Ok(name.clone()),
-        (None, [only]) => Ok(only.clone()),
-        (None, []) => Err(signer.no_repository()),
-        (None, scopes) => {
-            let found = repository_at(&arguments.repo, &in_force.repositories, scopes);
-            found.cloned().ok_or_else(|| {
-                usage("this subject may use several repositories: choose one with --repository")
-            })
-        }
-    }
-}
-
 /// Pushes the candidate and its evidence to the gate, signed by this subject.
 async fn push_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<(), Failure> {
     let scope = *client.signed_status().await?.scope();
-    let repository = &plan.land.resource.repository;
-    for evidence in &plan.evidence {
-        let blob = push::store(&plan.git, &evidence.file)?;
-        let reference = evidence.reference();
-        push::create_ref_once(
-            &plan.git,
-            plan.remote,
-            &blob,
-            &reference,
-            |object| signer.seal(scope, &push::statement(repository, object)),
-            plan.format,
-        )?;
+    let remote = Remote {
+        name: plan.land.resource.repository.clone(),
+        address: plan.remote.to_owned(),
+    };
+    for bytes in plan.evidence.iter().filter_map(|it| it.unpushed.as_ref()) {
+        push::blob(&plan.git, &remote, EVIDENCE, bytes, (signer, scope))?;
     }
-    let reference = push::candidate_reference(&plan.commit);
-    push::create_ref_once(
+    let reference = push::candidate(
         &plan.git,
-        plan.remote,
+        &remote,
         &plan.commit,
-        &reference,
-        |object| signer.seal(scope, &push::statement(repository, object)),
         plan.format,
+        (signer, scope),
     )?;
     client.report(Progress::CandidatePushed(reference));
     Ok(())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use redlatch_types::records::{GitRef, OutcomeKind};
 use redlatch_types::time::rfc3339;
-use redlatch_types::{EventId, IntentDigest, MarkerNumber, TransactionId};
+use redlatch_types::{EventId, IntentDigest, MarkerNumber, Name, TransactionId};
 
 use crate::escape;
 
@@ -34,6 +34,10 @@ pub enum Progress {
     CandidatePushed(String),
     /// This many files of Git LFS are uploaded.
     LfsUploaded(usize),
+    /// The named check, and how far it is.
+    Check(Name, String),
+    /// The branch has moved to the first commit. The call lands the second one, which is rebased on it.
+    Rebased(String, String),
     /// Another landing has reserved the branch.
     BranchReserved,
     /// Persons decide. They have until this state time.
@@ -129,6 +133,11 @@ impl fmt::Display for Progress {
             ) => write!(f, "landing commit {commit} on {reference} of {repository}"),
             Progress::CandidatePushed(reference) => write!(f, "candidate pushed to {reference}"),
             Progress::LfsUploaded(count) => write!(f, "uploaded {count} files of Git LFS"),
+            Progress::Check(name, state) => write!(f, "check {name}: {state}"),
+            Progress::Rebased(head, commit) => write!(
+                f,
+                "rebased on {head}: the commit is now {commit}, and your files are unchanged"
+            ),
             Progress::BranchReserved => f.write_str(
                 "another landing has reserved the branch; this landing waits until it is finished",
             ),

@@ -10,6 +10,7 @@
 //! The action and the current mode determine who decides: persons, a policy or the verifiers. The answer says which.
 
 mod change;
+mod check;
 mod constitution;
 pub mod grants;
 
@@ -48,6 +49,7 @@ use crate::progress::Reporter;
 use crate::{deciders, intent};
 
 pub use change::{Change, Promotion, Swap};
+pub use check::{CHECK_SECONDS, Check, usual_paths};
 
 /// Lifetime and event id of a proposal.
 #[derive(Clone, Copy, Debug)]
@@ -252,6 +254,15 @@ fn payload(
         Change::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
         Change::Constitution(file) => {
             let constitution = constitution::edited(file, &in_force.constitution, now, reporter)?;
+            if constitution.checks != in_force.constitution.checks {
+                in_force.check_admission_level("a named check")?;
+            }
+            check::check_usable(&constitution.checks, in_force)
+                .map_err(|it| Failure::new(ExitCode::Usage, it))?;
+            ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }))
+        }
+        Change::Check(it) => {
+            let constitution = check::amended(it, in_force, now)?;
             ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }))
         }
         Change::Reset { cause, grounds } => {

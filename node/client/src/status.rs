@@ -15,6 +15,7 @@ use futures::future::join_all;
 use redlatch_link::nodes::CallError;
 use redlatch_link::world;
 use redlatch_proto::v1::{self, ClusterResponse};
+use redlatch_types::Name;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::records::{OutcomeKind, RosterNode};
 
@@ -117,6 +118,18 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) {
         report
             .hints
             .extend(ends::hints(in_force, report.state_time()));
+        let has_checks = |name: &&Name| {
+            in_force
+                .constitution
+                .checks
+                .iter()
+                .any(|it| it.repository == **name)
+        };
+        let unchecked = in_force
+            .gated_repositories()
+            .into_iter()
+            .filter(|it| !has_checks(it));
+        report.unchecked_repositories = unchecked.map(ToString::to_string).collect();
     }
 }
 

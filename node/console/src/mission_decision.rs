@@ -322,6 +322,8 @@ mod tests {
             claimed: None,
             declined: None,
             command: None,
+            failed: None,
+            waiting_since: None,
         };
         let page = standing("in the slot", &next).into_string();
         for part in [

@@ -11,6 +11,8 @@ pub const CANDIDATES: &str = "refs/redlatch/candidate/";
 /// Refs of evidence. Each points to a blob and is named by the SHA-256 of its content.
 pub const EVIDENCE: &str = "refs/redlatch/evidence/";
 
+/// Refs of the logs of checks, in the same form as evidence.
+pub const LOGS: &str = "refs/redlatch/log/";
 /// Refs that need a committed intent to move.
 pub const BRANCHES: &str = "refs/heads/";
 
@@ -22,6 +24,8 @@ pub const CANDIDATE_OPTION: &str = "redlatch-candidate=";
 
 /// Largest evidence file in bytes. Verifiers fetch no larger files.
 pub const EVIDENCE_BYTES_MAX: u64 = 64 * 1024;
+/// Largest log in bytes.
+pub const LOG_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Builds the push option with a client's signed statement.
 pub fn candidate_option(signed: &Envelope) -> String {

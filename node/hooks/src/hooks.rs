@@ -14,7 +14,7 @@ use std::time::Duration;
 use redlatch_client::environment;
 use redlatch_client::git::ObjectId;
 use redlatch_gate::hold_line::PossibleHolds;
-use redlatch_gate::push::{BRANCHES, enrolled};
+use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX, enrolled};
 use redlatch_gate::{GateError, PendingWork, Refused, check_head, let_through, reconcile, settle};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::waiting::waiting_for;
@@ -29,7 +29,14 @@ use super::{closed, installed, pass, probe, pusher};
 
 /// How often post-receive tries to report.
 const REPORT_ATTEMPTS_MAX: usize = 3;
-/// The kinds of subjects that may push candidates and evidence.
+/// The kinds of subjects that may push evidence.
+const EVIDENCE_SENDERS: [ActorKind; 4] = [
+    ActorKind::Agent,
+    ActorKind::Human,
+    ActorKind::Operator,
+    ActorKind::Runner,
+];
+/// The kinds of subjects that may push candidates.
 const CANDIDATE_SENDERS: [ActorKind; 3] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator];
 
 /// Judges a push. Git moves the ref only after `Ok`.
@@ -49,19 +56,23 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
     // Ask the actuator before waiting for any node: it knows of a RED even if no node does.
     let possible_holds = match &push {
         Push::Landing(_, intent) => gate.check_holds_early(*intent).await?,
-        Push::Candidate(..) | Push::Evidence(..) => PossibleHolds::default(),
+        Push::Candidate(..) | Push::Evidence(..) | Push::Log(..) => PossibleHolds::default(),
     };
     gate.catch_up().await?;
     match push {
         Push::Candidate(commit, client) => {
-            check_client(&mut configured, &client, &commit).await?;
+            check_client(&mut configured, &client, &commit, &CANDIDATE_SENDERS).await?;
             repository.check_commit(&commit)?;
             settle_earlier_pushes(&configured, &repository).await;
             Ok(())
         }
         Push::Evidence(blob, digest, client) => {
-            check_client(&mut configured, &client, &blob).await?;
-            Ok(repository.check_evidence(&blob, &digest)?)
+            check_client(&mut configured, &client, &blob, &EVIDENCE_SENDERS).await?;
+            repository.check_blob(&blob, &digest, EVIDENCE_BYTES_MAX)
+        }
+        Push::Log(blob, digest, client) => {
+            check_client(&mut configured, &client, &blob, &[ActorKind::Runner]).await?;
+            repository.check_blob(&blob, &digest, LOG_BYTES_MAX)
         }
         Push::Landing(landing, intent) => {
             land(
@@ -76,12 +87,13 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
     }
 }
 
-/// Checks that the client may push candidates and evidence to this repository. A majority of the nodes must confirm its
+/// Checks that the client is one of `senders`, and may push to this repository. A majority of the nodes must confirm its
 /// enrolment.
 async fn check_client(
     configured: &mut LoadedGate,
     client: &Envelope,
     object: &ObjectId,
+    senders: &[ActorKind],
 ) -> Result<(), GateError> {
     let identity = configured.gate.identity().clone();
     let signed = client
@@ -98,12 +110,7 @@ async fn check_client(
         return Err(Refused::ClientNotEnrolled.into());
     }
     let subjects = configured.subjects().await?;
-    let client_subject = enrolled(
-        &subjects,
-        signed.key(),
-        &CANDIDATE_SENDERS,
-        &identity.repository,
-    );
+    let client_subject = enrolled(&subjects, signed.key(), senders, &identity.repository);
     client_subject
         .map(drop)
         .ok_or(Refused::ClientNotEnrolled.into())

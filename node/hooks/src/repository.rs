@@ -8,7 +8,6 @@ use std::{fs, io};
 
 use redlatch_client::environment;
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId};
-use redlatch_gate::push::EVIDENCE_BYTES_MAX;
 use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
 use redlatch_gate::{GateError, Refused};
@@ -128,16 +127,18 @@ impl Repository {
         Ok(())
     }
 
-    /// Checks that the pushed evidence is small enough, and matches its id and its digest.
+    /// Checks that the pushed evidence or log is small enough, and matches its id and its digest.
     ///
     /// # Errors
     /// [`GateError`].
-    pub(crate) fn check_evidence(&self, id: &ObjectId, digest: &Digest) -> Result<(), GateError> {
+    pub(crate) fn check_blob(
+        &self,
+        id: &ObjectId,
+        digest: &Digest,
+        bytes_max: u64,
+    ) -> Result<(), GateError> {
         let size = self.git.line(&["cat-file", "-s", &id.to_string()])?;
-        if size
-            .parse::<u64>()
-            .map_or(true, |size| size > EVIDENCE_BYTES_MAX)
-        {
+        if size.parse::<u64>().map_or(true, |size| size > bytes_max) {
             return Err(Refused::EvidenceName.into());
         }
         let bytes = self.git.run(&["cat-file", "blob", &id.to_string()])?;

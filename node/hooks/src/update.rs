@@ -5,7 +5,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use redlatch_client::git::{ObjectFormat, ObjectId};
 use redlatch_gate::Refused;
 use redlatch_gate::push::{
-    BRANCHES, CANDIDATE_OPTION, CANDIDATES, EVIDENCE, INTENT_OPTION, is_like_an_id,
+    BRANCHES, CANDIDATE_OPTION, CANDIDATES, EVIDENCE, INTENT_OPTION, LOGS, is_like_an_id,
 };
 use redlatch_gate::rules::binding::Move;
 use redlatch_types::records::Text;
@@ -34,6 +34,8 @@ pub(crate) enum Push {
     Candidate(ObjectId, Box<Envelope>),
     /// Create the evidence ref of a blob with this content digest. The envelope identifies the client.
     Evidence(ObjectId, Digest, Box<Envelope>),
+    /// A runner stores the log of a check, under its digest.
+    Log(ObjectId, Digest, Box<Envelope>),
     /// Move a branch, as allowed by this intent.
     Landing(Landing, IntentDigest),
 }
@@ -121,6 +123,11 @@ pub(crate) fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<P
         let digest = name.parse().map_err(|_| Refused::EvidenceName)?;
         let client = signed_sender(last.old.as_ref(), options)?;
         return Ok(Push::Evidence(new, digest, client));
+    }
+    if let Some(name) = reference.strip_prefix(LOGS) {
+        let digest = name.parse().map_err(|_| Refused::EvidenceName)?;
+        let client = signed_sender(last.old.as_ref(), options)?;
+        return Ok(Push::Log(new, digest, client));
     }
     if reference.starts_with("refs/tags/") {
         return Err(Refused::Tag);

@@ -134,6 +134,18 @@ pub(super) async fn run<E: Engine>(
     ballot.drive(setup, &keys, inputs).await;
 }
 
+fn extra_ms(parties: &PartyClients) -> u64 {
+    u64::try_from(parties.extra_time().as_millis()).unwrap_or(0)
+}
+
+/// How long a ballot may take, in milliseconds. 0 if no verifier needs more than the usual time.
+pub(crate) fn long_ballot_ms(parties: &PartyClients) -> u64 {
+    match extra_ms(parties) {
+        0 => 0,
+        extra => BALLOT_DEADLINE_MS + extra,
+    }
+}
+
 /// The refusal if this node cannot read the freeze.
 const FREEZE_UNREADABLE: (Refusal, &str) =
     (Refusal::UnknownIntent, "this node cannot read the freeze");
@@ -280,9 +292,10 @@ impl<E: Engine> Ballot<E> {
             .metrics()
             .term
             .saturating_mul(BALLOT_TERMS_PER_RAFT_TERM);
+        let extra_ms = extra_ms(&self.parties);
         let deadlines = Deadlines {
-            seal_by: SEAL_DEADLINE_MS,
-            decide_by: BALLOT_DEADLINE_MS,
+            seal_by: SEAL_DEADLINE_MS + extra_ms,
+            decide_by: BALLOT_DEADLINE_MS + extra_ms,
             share_ms: SHARE_DEADLINE_MS,
             last_answer_wait_ms: FOURTH_VERIFIER_WAIT_MS,
         };
@@ -304,7 +317,9 @@ impl<E: Engine> Ballot<E> {
                     return;
                 }
             }
-            let wake = coordinator.next_timeout().unwrap_or(BALLOT_DEADLINE_MS);
+            let wake = coordinator
+                .next_timeout()
+                .unwrap_or(BALLOT_DEADLINE_MS + extra_ms);
             let wait = Duration::from_millis(wake.saturating_sub(self.now()));
             steps = match world::timeout(wait, inputs.recv()).await {
                 Ok(Some(input)) => self.handle_input(&mut coordinator, input),

@@ -16,14 +16,17 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_service::pins;
+use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::records::{FindingsV1, RosterV1, SealLine, SealSheetV1, VoteV1};
 use redlatch_types::{Canonical, Digest, Envelope, Refusal, VerifierId};
 
 /// Time limit for a call that only reads.
 const READ_DEADLINE: Duration = Duration::from_secs(2);
-/// Time limit for a verifier's answer. Its evaluators need most of it.
+/// Time limit for a verifier's answer, if its evaluators need no more than usual.
 const VOTER_DEADLINE: Duration = Duration::from_secs(40);
+/// The time that a verifier usually gives its evaluators.
+const EVALUATION_USUAL: Duration = Duration::from_secs(20);
 /// Time limit for the sentinel's verdict.
 const SENTINEL_DEADLINE: Duration = Duration::from_secs(10);
 /// Time limit for a witness to cosign one head. The witness writes the head to its disk first.
@@ -92,6 +95,8 @@ pub(crate) struct PartyClients {
     sentinel_probe: Option<Link>,
     /// When each party has last answered in a ballot.
     answered: Mutex<BTreeMap<Party, Monotonic>>,
+    /// How much longer than usual each verifier has said that its evaluators may take.
+    extra_times: Mutex<BTreeMap<VerifierId, Duration>>,
 }
 
 /// The connections to one verifier.
@@ -161,6 +166,7 @@ impl PartyClients {
             sentinel,
             sentinel_probe: connect()?,
             answered: Mutex::default(),
+            extra_times: Mutex::default(),
         })
     }
 
@@ -217,6 +223,7 @@ impl PartyClients {
             return VerifierStatus::Silent;
         };
         let answer = answer.into_inner();
+        self.note_evaluation_time(verifier, &answer);
         let bytes = answer.public_key_package.filter(|_| answer.can_sign);
         let package = bytes.and_then(|it| PublicKeyPackageV1::from_canonical(&it).ok());
         package.map_or(VerifierStatus::NotReady, VerifierStatus::Ready)
@@ -234,11 +241,14 @@ impl PartyClients {
         };
         let answers_probe = match party {
             Party::Sentinel => pins::meet(link, None, READ_DEADLINE).await.is_ok(),
-            Party::Verifier(_) => {
+            Party::Verifier(id) => {
                 let mut client =
                     VerifierClient::with_interceptor(link.channel(), link.interceptor());
                 let call = world::timeout(READ_DEADLINE, client.key(v1::KeyRequest {})).await;
-                matches!(call, Ok(Ok(_)))
+                let answer = call.ok().and_then(Result::ok);
+                answer
+                    .map(|it| self.note_evaluation_time(id, it.get_ref()))
+                    .is_some()
             }
         };
         let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
@@ -246,6 +256,28 @@ impl PartyClients {
             || answered
                 .get(party)
                 .is_some_and(|at| at.elapsed() < READ_DEADLINE)
+    }
+
+    fn note_evaluation_time(&self, verifier: &VerifierId, answer: &v1::KeyResponse) {
+        let needed = Duration::from_millis(answer.evaluation_ms.min(EVALUATION_MS_MAX));
+        let mut times = self
+            .extra_times
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        times.insert(verifier.clone(), needed.saturating_sub(EVALUATION_USUAL));
+    }
+
+    /// How much longer than usual the slowest verifier may evaluate.
+    pub(crate) fn extra_time(&self) -> Duration {
+        let voters = self.voters();
+        let times = self
+            .extra_times
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        voters
+            .filter_map(|it| times.get(&it).copied())
+            .max()
+            .unwrap_or_default()
     }
 
     fn note_answer(&self, party: Party) {
@@ -265,7 +297,7 @@ impl PartyClients {
                 VerifierRequest::Sign(request) => client.sign(request).await,
             }
         };
-        match world::timeout(VOTER_DEADLINE, call).await {
+        match world::timeout(VOTER_DEADLINE + self.extra_time(), call).await {
             Ok(Ok(answer)) => {
                 self.note_answer(Party::Verifier(verifier.clone()));
                 response(answer.into_inner())
@@ -289,7 +321,9 @@ impl PartyClients {
         let Some(mut client) = self.client(verifier) else {
             return Response::Silent;
         };
-        let Ok(Ok(answer)) = world::timeout(VOTER_DEADLINE, client.advise(request)).await else {
+        let Ok(Ok(answer)) =
+            world::timeout(VOTER_DEADLINE + self.extra_time(), client.advise(request)).await
+        else {
             return Response::Silent;
         };
         let result = answer.into_inner().result.map(|it| match it {

@@ -268,6 +268,7 @@ impl Progress {
             over: record.over,
             notes: record.notes.clone(),
             advice: record.advice.values().cloned().collect(),
+            ballot_ms: 0,
         })
     }
 }

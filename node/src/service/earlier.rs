@@ -1,15 +1,17 @@
-//! Tells persons how earlier intents for the same commit have ended. Otherwise an agent could ask
-//! them about a commit that verifiers or other persons have rejected.
+//! Tells persons how the checks and the earlier intents of a commit have ended. Otherwise an agent
+//! could ask them about a commit that has failed, or that verifiers or other persons have rejected.
+
+use std::collections::BTreeMap;
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::authority::IntentStage;
 use redlatch_raft::engine::{Engine, StorageFault};
 use redlatch_types::event::Event;
 use redlatch_types::records::{AuthorityVariant, Text, VoteVerdict, WithdrawalV1};
-use redlatch_types::{Canonical, Digest, IntentDigest};
+use redlatch_types::{Canonical, Digest, IntentDigest, Name};
 use tonic::Status;
 
-use super::NodeContext;
+use super::{NodeContext, checks};
 use crate::answer;
 
 /// Most intents of one commit, and most declines of one intent, that are read.
@@ -44,7 +46,7 @@ fn of_candidate<E: Engine>(
         .raft
         .find_between(&key(0), &key(0xff), INTENTS_MAX)?;
     freezes.sort_unstable();
-    let mut notes = Vec::new();
+    let mut notes = check_notes(context, candidate)?;
     if freezes.len() == INTENTS_MAX {
         notes.push(format!(
             "earlier: this commit has at least {INTENTS_MAX} intents, and only so many are listed"
@@ -65,6 +67,30 @@ fn of_candidate<E: Engine>(
         }
     }
     Ok(notes)
+}
+
+/// One line for each named check of a commit: its last result, and how many tries have failed.
+fn check_notes<E: Engine>(
+    context: &NodeContext<E>,
+    candidate: Digest,
+) -> Result<Vec<String>, StorageFault> {
+    let results = checks::results(context, candidate)?;
+    let last: BTreeMap<_, _> = results.iter().map(|it| (&it.receipt.gate_id, it)).collect();
+    let note = |(name, last): (&Name, &checks::Reported)| {
+        let tries = || results.iter().filter(|it| it.receipt.gate_id == *name);
+        let failed = tries()
+            .filter(|it| it.receipt.check(&candidate).is_err())
+            .count();
+        let found = &last.receipt.verdict_and_findings;
+        format!(
+            "check {name}: {} on {}; {failed} of {} tries failed; redlatch check log {}",
+            found.verdict,
+            last.runner,
+            tries().count(),
+            found.log_digest
+        )
+    };
+    Ok(last.into_iter().map(note).collect())
 }
 
 /// How an intent stands. `None` if it was decided, or if a change of the organism voided it unjudged.

@@ -25,7 +25,7 @@ use tonic::Status;
 
 use super::{NodeContext, digest, earlier, read};
 use crate::answer;
-use crate::coordinator::{counted_vote, unopened_vote};
+use crate::coordinator::{counted_vote, long_ballot_ms, unopened_vote};
 use crate::view::{self, persons_required};
 
 /// How long the leader waits for missing findings. Clients that follow a decision wait one second
@@ -66,6 +66,7 @@ pub(super) async fn progress<E: Engine>(
         (None, None) => v1::ProgressResponse::default(),
     };
     progress.stage = stage.to_owned();
+    progress.ballot_ms = context.parties.get().map_or(0, |it| long_ballot_ms(it));
     progress.notes.extend(support_note(context, &intent));
     progress.notes.extend(earlier::notes(context, &intent)?);
     Ok(progress)

@@ -22,6 +22,7 @@
 
 mod attempts;
 mod call;
+mod checks;
 mod intents;
 mod missions;
 pub mod rosters;

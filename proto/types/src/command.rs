@@ -143,6 +143,13 @@ commands! {
     /// the step.
     #[n(33)]
     AdvanceRoster(#[n(0)] Box<RosterV1>),
+    /// Ask the runners for a named check. Contains the signed envelope and the request's canonical
+    /// bytes.
+    #[n(34)]
+    RequestCheck(#[n(0)] Envelope, #[n(1)] Bytes),
+    /// Record the result of a named check. Contains the gate receipt that a runner signed.
+    #[n(35)]
+    ReportCheck(#[n(0)] Envelope),
 }
 
 /// The first byte of an enum in canonical CBOR: an array of two, which begins with the variant's

@@ -17,12 +17,12 @@ use crate::ids::{
 };
 use crate::records::{
     AbortReason, AdmissionV1, AuthorityDecisionV1, AutonomyActivationReceiptV1,
-    AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1,
-    CommitMarkerV1, ConstitutionV1, GenesisV1, HumanApprovalV1, HumanDecisionV1, HumanDeclineV1,
-    HumanKeyV1, MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1,
-    PositiveAuthorityTransactionV1, RecoveryV1, RedLatchReceiptV1, RedScope, RepositoryV1,
-    RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1, SafetyCapabilityV1, SafetyMarkerV1,
-    SealSheetV1, SovereignActionIntentV1, Text,
+    AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, CheckJobV1,
+    ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GateReceiptV1, GenesisV1, HumanApprovalV1,
+    HumanDecisionV1, HumanDeclineV1, HumanKeyV1, MissionEventV1, OutcomeKind, OwnerChallengeV1,
+    PolicyDecisionV1, PositiveAuthorityTransactionV1, RecoveryV1, RedLatchReceiptV1, RedScope,
+    RepositoryV1, RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1, SafetyCapabilityV1,
+    SafetyMarkerV1, SealSheetV1, SovereignActionIntentV1, Text,
 };
 use crate::refusal::Refusal;
 use crate::sign::Envelope;
@@ -336,6 +336,16 @@ pub enum Event {
     /// Persons have added a repository.
     #[n(48)]
     RepositoryAdded(#[n(0)] Box<RepositoryV1>),
+    /// A proposer has asked for a named check.
+    #[n(49)]
+    CheckRequested(#[n(0)] Box<CheckJobV1>, #[n(1)] Box<Origination>),
+    /// This runner has reported how a named check ended.
+    #[n(50)]
+    CheckReported(
+        #[n(0)] SubjectId,
+        #[n(1)] Box<GateReceiptV1>,
+        #[n(2)] Envelope,
+    ),
 }
 
 /// Body of [`Event::Authorized`].
@@ -494,6 +504,8 @@ impl Event {
             Event::MissionsRecorded(..) => "missions_recorded",
             Event::Voided(..) => "voided",
             Event::RepositoryAdded(..) => "repository_added",
+            Event::CheckRequested(..) => "check_requested",
+            Event::CheckReported(..) => "check_reported",
         }
     }
 
@@ -582,6 +594,8 @@ impl Event {
             | Event::Declined(..)
             | Event::Mission(..)
             | Event::Voided(..)
+            | Event::CheckRequested(..)
+            | Event::CheckReported(..)
             | Event::MissionsRecorded(..) => SigningClass::Record,
         }
     }
@@ -663,6 +677,8 @@ impl Event {
             | Event::Declined(..)
             | Event::Mission(..)
             | Event::Voided(..)
+            | Event::CheckRequested(..)
+            | Event::CheckReported(..)
             | Event::MissionsRecorded(..) => return None,
         })
     }

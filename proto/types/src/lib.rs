@@ -38,6 +38,7 @@ pub mod limits;
 pub mod mandate;
 pub mod merkle;
 pub mod note;
+pub mod pattern;
 pub mod pins;
 pub mod planted;
 pub mod policy;

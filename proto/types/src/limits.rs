@@ -19,6 +19,8 @@ pub const COMMAND_EXPIRY_AHEAD_MS_MAX: u64 = 24 * HOUR_MS;
 pub const INTENT_TTL_MS_MAX: u64 = 30 * 24 * HOUR_MS;
 /// Lifetime of a sentinel verdict.
 pub const VERDICT_TTL_MS_MAX: u64 = 10 * MINUTE_MS;
+/// The longest time for which a ballot waits for a verifier's evaluators. The verdict must outlast it.
+pub const EVALUATION_MS_MAX: u64 = 5 * MINUTE_MS;
 /// Lifetime of an issued capability.
 pub const CAPABILITY_TTL_MS: u64 = 10 * MINUTE_MS;
 /// Lifetime of a PREPARED transaction without a marker.
@@ -68,6 +70,9 @@ pub const MISSION_LEVEL: u64 = 8;
 /// From this feature level on, persons admit parties, add repositories, and renew and restore
 /// grants. They can decide a landing that no grant reaches, and a RED can name a repository.
 pub const ADMISSION_LEVEL: u64 = 9;
+/// From this feature level on, a constitution names checks, the journal records their requests and
+/// results, and a mission proves what it delivers.
+pub const CHECK_LEVEL: u64 = 9;
 /// The highest feature level whose records this build can read.
 pub const LATEST_LEVEL: u64 = ADMISSION_LEVEL;
 /// Lifetime of an admission.
@@ -76,6 +81,24 @@ pub const ADMISSION_TTL_MS_MAX: u64 = 3_650 * DAY_MS;
 pub const ENROLMENT_BYTES_MAX: usize = 2_048;
 /// Repositories that persons have added.
 pub const REPOSITORIES_MAX: usize = 4_096;
+
+/// Named checks of a constitution.
+pub const CHECKS_MAX: usize = 256;
+/// Named checks of one repository.
+pub const CHECKS_PER_REPOSITORY_MAX: usize = 12;
+/// Refs, runners or defining paths of one check.
+pub const CHECK_LISTED_MAX: usize = 64;
+/// Time limit of a check, in seconds.
+pub const CHECK_SECONDS_MAX: u64 = 6 * 60 * 60;
+/// How long the journal keeps a request for a check, and its result.
+pub const CHECK_TTL_MS: u64 = DAY_MS;
+/// Requests of one subject that wait for a result.
+pub const CHECKS_OPEN_PER_SUBJECT_MAX: usize = 16;
+/// Requests and results that the journal keeps for one subject. A new request replaces the oldest
+/// one that needs no runner.
+pub const CHECKS_KEPT_PER_SUBJECT_MAX: usize = 64;
+/// Bytes of a runner's receipt in the journal.
+pub const CHECK_RECEIPT_BYTES_MAX: usize = 4_096;
 /// How often the sentinel sends a test pulse through the actuator into the journal.
 pub const PROOF_TEST_EVERY_MS: u64 = MINUTE_MS;
 /// Maximum age of the last proof of the stop path. If the proof is older, nothing positive is

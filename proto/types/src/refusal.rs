@@ -195,6 +195,9 @@ refusals! {
     50 MissionBlocked "mission_blocked"
         "An open branch blocks the mission."
         "Resolve the branch with proof, or have a person unblock it.";
+    51 CheckMissing "check_missing"
+        "A check that the constitution requires has not passed on this commit and base."
+        "Run redlatch land, which requests the checks; `redlatch check show` lists their results.";
 }
 
 impl fmt::Display for Refusal {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use redlatch_ballot::FrozenIntent;
-use redlatch_types::records::{AutonomyGrantV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{AutonomyGrantV1, CheckV1, SovereignActionIntentV1, Text};
 use redlatch_types::{Digest, PublicKey};
 
 /// One intent to judge. All of it is proven or this verifier's own data. Nothing relies on a single node.
@@ -20,6 +20,8 @@ pub struct Case {
     pub repository_url: Option<Text>,
     /// Keys of the runners that persons have admitted for a landing's repository.
     pub admitted_runners: BTreeSet<PublicKey>,
+    /// The checks that the constitution requires of a landing, each with the keys of its runners.
+    pub checks: Vec<(CheckV1, BTreeSet<PublicKey>)>,
     /// This verifier's earlier ballots on similar intents.
     pub past: BallotHistory,
     /// A fresh random value. An answer that repeats it cannot be a replay.
@@ -35,6 +37,7 @@ impl Case {
             ended_keys: BTreeSet::new(),
             repository_url: None,
             admitted_runners: BTreeSet::new(),
+            checks: Vec::new(),
             past: BallotHistory::default(),
             nonce: Digest::ZERO,
         }

@@ -18,11 +18,12 @@ use super::command::{CommandConfig, Host, sandbox};
 use super::evidence::EvidenceConfig;
 use super::git::GitConfig;
 use super::http::HttpConfig;
+use super::model::ModelConfig;
 use super::repositories::{Create, Exceptions, PerRepository, Repositories};
 use super::{Evaluator, Panel};
 
 /// The valid names of evaluators.
-const KNOWN: &str = "git, evidence, cedar, http, command/NAME";
+const KNOWN: &str = "git, evidence, model, cedar, http, command/NAME";
 
 /// The section `[evaluate]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -40,6 +41,8 @@ pub struct EvaluateConfig {
     pub repositories: BTreeMap<String, Exceptions>,
     /// Settings of `evidence`: which signed files must exist.
     pub evidence: EvidenceConfig,
+    /// Settings of `model`: a language model that reads the change.
+    pub model: ModelConfig,
     /// Settings of `cedar`: the operator's policies.
     pub cedar: CedarConfig,
     /// Settings of `http`: an external judge.
@@ -57,6 +60,7 @@ impl Default for EvaluateConfig {
             git: GitConfig::default(),
             repositories: BTreeMap::new(),
             evidence: EvidenceConfig::default(),
+            model: ModelConfig::default(),
             cedar: CedarConfig::default(),
             http: HttpConfig::default(),
             command: BTreeMap::new(),
@@ -123,6 +127,12 @@ impl<'a> EvaluatorFactory<'a> {
         key: &'static str,
         names: &'a [String],
     ) -> Result<Vec<Arc<dyn Evaluator>>, SetupFailure> {
+        let has = |name: &str| names.iter().any(|it| it == name);
+        if has("model") && !(has("git") && has("evidence")) {
+            let what =
+                "model needs git and evidence beside it, because a change can mislead a model";
+            return Err(SetupFailure::setting(key, what));
+        }
         let mut evaluators = Vec::new();
         for (at, name) in names.iter().enumerate() {
             if names[..at].contains(name) {
@@ -159,6 +169,12 @@ impl<'a> EvaluatorFactory<'a> {
                     // Evidence is fetched from the same repository as the candidates.
                     it.git.check_source()?;
                     Ok(Arc::new(evidence.evaluator(&it.quarantine, organism)?))
+                }))?
+            }
+            "model" => {
+                let model = config.model.clone();
+                self.per_repository(Box::new(move |it| {
+                    Ok(Arc::new(model.evaluator(&it.quarantine)?))
                 }))?
             }
             "cedar" => Arc::new(config.cedar.evaluator()?),

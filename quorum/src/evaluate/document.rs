@@ -8,6 +8,8 @@
 use std::fmt::Display;
 
 use redlatch_types::Bytes;
+use redlatch_types::records::BaseV1;
+use redlatch_types::records::CheckV1;
 use redlatch_types::records::*;
 use redlatch_types::time::rfc3339;
 use serde_json::{Map, Value, json};
@@ -144,6 +146,9 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
             effect_deadline_ms: text,
             ingress: text,
             effects: list(text),
+            base_optional: optional(base),
+            waived_checks: list(text),
+            redefined_checks: list(text),
         }
     )
 }
@@ -296,6 +301,32 @@ fn constitution(it: &ConstitutionV1) -> Value {
             webauthn_origins: list(text),
             relying_parties: list(relying_party),
             mission_refs: list(scope),
+            checks: list(check),
+        }
+    )
+}
+
+fn base(it: &BaseV1) -> Value {
+    fields!(
+        it,
+        BaseV1 {
+            reference: text,
+            head: hex,
+        }
+    )
+}
+
+fn check(it: &CheckV1) -> Value {
+    fields!(
+        it,
+        CheckV1 {
+            repository: text,
+            name: text,
+            ref_prefixes: list(text),
+            command: text,
+            time_limit_seconds: text,
+            runners: list(text),
+            defining_paths: list(text),
         }
     )
 }

@@ -1,12 +1,12 @@
 //! Evaluators decide how this verifier votes. Each checks the proposed change (the candidate) in its own way.
 //!
 //! ```text
-//!   frozen intent ─┐              ┌▶ git · evidence · cedar · http · command ─┐
+//!   frozen intent ─┐              ┌▶ git · evidence · model · cedar · http · … ┐
 //!   its grant ─────┼▶ Case ▶ Panel┤  (those of the action's class)            ├▶ FindingsV1 ─▶ APPROVE if all approve
 //!   own ballots ───┘              └▶ none: one finding that rejects ──────────┘
 //! ```
 //!
-//! A finding is the verdict of one evaluator, with its reasons. //! An evaluator that fails, hangs or panics rejects,
+//! A finding is the verdict of one evaluator, with its reasons. An evaluator that fails, hangs or panics rejects,
 //! and the finding says why. No evaluator asks a node, another verifier or the proposer for an opinion.
 //!
 //! Each evaluator has its own folder with its settings. [`config`] assigns evaluators to action classes. The simulation
@@ -29,11 +29,15 @@ pub mod git;
 pub mod http;
 #[cfg(not(madsim))]
 mod keys;
+#[cfg(not(madsim))]
+pub mod model;
 mod panel;
 #[cfg(not(madsim))]
 pub mod repositories;
 #[cfg(all(test, not(madsim)))]
 pub(crate) mod testing;
+
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 #[cfg(not(madsim))]
@@ -61,6 +65,11 @@ pub trait Evaluator: Send + Sync + 'static {
     /// advice for persons.
     fn judges(&self, _class: ActionClass) -> bool {
         true
+    }
+
+    /// The time that this evaluator gets, if it differs from that of the others.
+    fn deadline(&self) -> Option<Duration> {
+        None
     }
 
     /// Judges the candidate. An error rejects it.

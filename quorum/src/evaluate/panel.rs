@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 use super::{Case, Evaluator, Report};
 use crate::metrics::VerifierMetrics;
 
-/// Intents that are evaluated at the same time. Each evaluator's memory is limited, so this limits the total.
+/// Intents of one kind that are evaluated at the same time. Each evaluator's memory is limited, so this limits the total.
 const CONCURRENT_INTENTS_MAX: usize = 16;
 
 /// All evaluators of a verifier.
@@ -27,6 +27,8 @@ pub struct Panel {
     classes: BTreeMap<ActionClass, Vec<Arc<dyn Evaluator>>>,
     deadline: Duration,
     slots: Arc<Semaphore>,
+    /// For changes of the organism, so that a reset never waits behind slow evaluations of landings.
+    governance_slots: Arc<Semaphore>,
 }
 
 impl Panel {
@@ -37,6 +39,7 @@ impl Panel {
             classes: BTreeMap::new(),
             deadline,
             slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
+            governance_slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
         }
     }
 
@@ -47,9 +50,11 @@ impl Panel {
         self
     }
 
-    /// The deadline of each evaluator.
+    /// The longest deadline of an evaluator.
     pub(crate) fn deadline(&self) -> Duration {
-        self.deadline
+        let all = self.classes.values().flatten().chain(&self.evaluators);
+        all.filter_map(|it| it.deadline())
+            .fold(self.deadline, Duration::max)
     }
 
     /// Warnings about the evaluators' settings, without duplicates.
@@ -115,9 +120,14 @@ impl Panel {
     ) -> FindingsV1 {
         // This wait has no deadline of its own. It ends, because each evaluation ahead of it has one. The semaphore is
         // never closed.
-        let _slot = self.slots.acquire().await;
+        let slots = match case.intent().action.is_operational() {
+            true => &self.slots,
+            false => &self.governance_slots,
+        };
+        let _slot = slots.acquire().await;
         let running = evaluators.iter().map(|it| {
-            let evaluation = run_evaluator(Arc::clone(it), Arc::clone(case), self.deadline);
+            let deadline = it.deadline().unwrap_or(self.deadline);
+            let evaluation = run_evaluator(Arc::clone(it), Arc::clone(case), deadline);
             async move {
                 let started = Monotonic::now();
                 let finding = evaluation.await;
@@ -271,5 +281,21 @@ mod tests {
             let sentence = found.findings[0].sentences[0].to_string();
             assert_eq!(sentence, "no evaluator is configured for land");
         }
+    }
+
+    #[tokio::test]
+    async fn a_change_of_the_organism_does_not_wait_for_the_evaluations_of_landings() {
+        let panel = Panel::new(scripted(&["approves"]), Duration::from_secs(3_600));
+        let _landings = panel
+            .slots
+            .acquire_many(panel.slots.available_permits().try_into().expect("few"))
+            .await;
+        let reset = crate::evaluate::testing::changed_case(&[], &[1; 20], vec![], |it, _| {
+            it.action = ActionClass::ResetFrozen
+        });
+        let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
+        let verifier = "va".parse().expect("a name");
+        let found = panel.evaluate(&Arc::new(reset), &verifier, &metrics).await;
+        assert_eq!(found.verdict(), VoteVerdict::Approve);
     }
 }

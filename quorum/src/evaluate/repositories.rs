@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_link::setup::SetupFailure;
@@ -198,6 +199,10 @@ impl Evaluator for PerRepository {
 
     fn judges(&self, class: ActionClass) -> bool {
         self.first.judges(class)
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        self.first.deadline()
     }
 
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {

@@ -152,6 +152,8 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
         mission_id_optional: None,
         ingress: Ingress::Cli,
         asks_persons_optional: None,
+        base_optional: None,
+        waived_checks: Vec::new(),
     };
     let payload = proposal.to_canonical();
     let event_id = EventId(Digest::of(b"event"));

@@ -102,7 +102,11 @@ impl<S: Store> Signer<S> {
         let mut nonce = Digest::ZERO;
         self.state.lock().await?.rng.fill_bytes(&mut nonce.0);
         let store = self.store.clone();
-        let case = world::blocking(move || ballot_history::advice_case(&store, frozen, nonce));
+        let checks = Arc::clone(&self.state.lock().await?.checks);
+        let case = world::blocking(move || {
+            let case = ballot_history::advice_case(&store, frozen, nonce)?;
+            ballot_history::with_checks(&store, case, &checks)
+        });
         let case = case.await.map_err(|error| self.failed(&error))?;
         let (verifier_id, metrics) = (&self.verifier_id, &self.metrics);
         Ok(self

@@ -130,6 +130,8 @@ impl Journal {
             mission_id_optional: None,
             ingress: Ingress::Cli,
             asks_persons_optional: None,
+            base_optional: None,
+            waived_checks: Vec::new(),
         };
         let payload = proposal.to_canonical();
         let event_id = EventId(Digest::of(&new));

@@ -11,11 +11,11 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1,
-    ClockReadingV1, EffectClaimV1, EffectOutcomeV1, FeatureSupportV1, GateReceiptV1, GenesisV1,
-    HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1, MissionCommandV1,
-    MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1, ReadbackV1, RejoinV1, RootActV1,
-    RosterV1, RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1,
-    SentinelRedOutboxV1, SentinelVerdictV1, TestPulseV1, Text, VoteV1, WithdrawalV1,
+    CheckRequestV1, ClockReadingV1, EffectClaimV1, EffectOutcomeV1, FeatureSupportV1,
+    GateReceiptV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1,
+    MissionCommandV1, MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1, ReadbackV1,
+    RejoinV1, RootActV1, RosterV1, RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1,
+    SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1, TestPulseV1, Text, VoteV1, WithdrawalV1,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
@@ -94,6 +94,10 @@ pub enum Command {
     VerifyMission(Box<MissionReading>),
     /// Records a person's answer about a mission.
     AnswerMission(Box<SignedMissionAnswer>),
+    /// Asks the runners for a named check.
+    RequestCheck(Box<ClientCommand<CheckRequestV1>>),
+    /// Records the result of a named check.
+    ReportCheck(Box<Signed<GateReceiptV1>>),
 }
 
 /// A client's command: its signed envelope and the payload that the envelope names.
@@ -332,6 +336,8 @@ impl Command {
             | Command::RecordDecline(..)
             | Command::Mission(..)
             | Command::VerifyMission(..)
+            | Command::RequestCheck(..)
+            | Command::ReportCheck(..)
             | Command::AnswerMission(..) => false,
         }
     }
@@ -344,6 +350,7 @@ impl Command {
             Command::Withdraw(c) => Some(&c.envelope),
             Command::OpenChallenge(c) => Some(&c.envelope),
             Command::Mission(c) => Some(&c.envelope),
+            Command::RequestCheck(c) => Some(&c.envelope),
             Command::Bootstrap(..)
             | Command::Tick(..)
             | Command::ActivateQuorumKey(..)
@@ -372,6 +379,7 @@ impl Command {
             | Command::RecordApproval(..)
             | Command::RecordDecline(..)
             | Command::VerifyMission(..)
+            | Command::ReportCheck(..)
             | Command::AnswerMission(..) => None,
         }
     }
@@ -456,6 +464,10 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::Mission(envelope, payload) => {
             Command::Mission(Box::new(open_client_command(&envelope, payload)?))
         }
+        RawCommand::RequestCheck(envelope, payload) => {
+            Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
+        }
+        RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
         RawCommand::VerifyMission(reading) => {
             Command::VerifyMission(Box::new(open_reading(*reading)?))
         }
@@ -477,7 +489,9 @@ fn open_authorization(raw: command::Authorization) -> Result<Authorization, Refu
 
 fn open_reading(record: MissionReadingV1) -> Result<MissionReading, Refusal> {
     let statement = match &record.evidence {
-        RunnerEvidence::Receipt(it) => RunnerStatement::Receipt(Box::new(open(it)?)),
+        RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => {
+            RunnerStatement::Receipt(Box::new(open(it)?))
+        }
         RunnerEvidence::Readback(it) => RunnerStatement::Readback(Box::new(open(it)?)),
     };
     Ok(MissionReading { record, statement })

@@ -23,6 +23,7 @@ use redlatch_types::{
     ResourceId, Scope, SubjectId, TickNumber, TransactionId,
 };
 
+use crate::checks::CheckJob;
 use crate::intent_index::{IntentIndex, is_open};
 use crate::mission::Missions;
 use crate::planted::Bug;
@@ -89,6 +90,10 @@ pub struct Authority {
     /// Missions. `None`, and not encoded, until the journal has the first one.
     #[n(17)]
     pub missions: Option<Missions>,
+    /// Requests for named checks with their results, by job id. Not encoded if empty.
+    #[n(18)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub checks: BTreeMap<Digest, CheckJob>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

@@ -11,9 +11,9 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
 use redlatch_types::records::{
-    ActionClass, ActorKind, AttestationClass, AutonomyGrantV1, ClientIdentityV1, GenesisV1,
-    HumanKeyV1, Mode, ORGANISM_REALM, OrganismKind, PinnedParty, PolicyClauseV1, RelyingPartyV1,
-    ResourceScope, RiskClass, RosterNode, RosterV1, RosterVerifier, Text, Tier,
+    ActionClass, ActorKind, AttestationClass, AutonomyGrantV1, CheckV1, ClientIdentityV1,
+    GenesisV1, HumanKeyV1, Mode, ORGANISM_REALM, OrganismKind, PinnedParty, PolicyClauseV1,
+    RelyingPartyV1, ResourceScope, RiskClass, RosterNode, RosterV1, RosterVerifier, Text, Tier,
 };
 use redlatch_types::{
     AutonomyEpoch, ConstitutionEpoch, Digest, Name, PublicKey, RosterEpoch, SubjectId,
@@ -74,6 +74,14 @@ pub const GRANT_TTL_MS: u64 = 365 * 24 * redlatch_types::limits::HOUR_MS;
 /// Builds the genesis. Every agent gets one grant: A3, `land`, the repository's branches.
 pub fn genesis(parties: Parties) -> GenesisV1 {
     genesis_at(parties, SERVED_LEVEL)
+}
+
+/// Like [`genesis`], for an organism whose landings must pass these checks.
+pub fn genesis_with_checks(parties: Parties, checks: Vec<CheckV1>) -> GenesisV1 {
+    founding::genesis(Terms {
+        checks,
+        ..terms(parties, SERVED_LEVEL)
+    })
 }
 
 /// Builds the genesis of an organism that starts at this feature level.
@@ -141,6 +149,7 @@ fn terms(parties: Parties, feature_level: u64) -> Terms {
         objectives: vec![text("development organism: not for anything real")],
         grants,
         policy_clauses: Vec::new(),
+        checks: Vec::new(),
         feature_level,
     }
 }

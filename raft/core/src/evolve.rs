@@ -24,7 +24,7 @@ use crate::authority::{
     Intent, IntentStage, Latch, LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer,
     Resource, Rollback, Transaction, TransactionStage,
 };
-use crate::{intent_index, mission};
+use crate::{checks, intent_index, mission};
 
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
@@ -38,6 +38,9 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::StateRoot(_) => {}
         Event::Mission(event) => mission::changed(state, event),
         Event::MissionsRecorded(count, origin) => mission::records_confirmed(state, *count, origin),
+        Event::CheckRequested(job, origin) => checks::requested(state, &job.request, origin),
+        Event::CheckReported(runner, it, envelope) => checks::reported(state, runner, it, envelope),
+
         // Answers of persons.
         Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
         Event::ApprovalRecorded(intent, by, it) => answer_recorded(state, *intent, by, it, None),
@@ -94,6 +97,7 @@ pub fn evolve(state: &mut Authority, event: &Event) {
 fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
     state.clock = Clock { tick, state_time };
     state.audits.clear();
+    checks::drop_expired(state);
     drop_expired_records(state);
 }
 
@@ -292,6 +296,8 @@ fn latched(state: &mut Authority, receipt: &RedLatchReceiptV1, ground: &Ground) 
 
 fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
     state.grounds.retain(|number, _| !grounds.contains(number));
+    // The cause of the stop may have been a runner, so every check runs again.
+    state.checks.clear();
     // Forget answered rollbacks whose ground is reset. A rollback without an answer is still due.
     let mut rollbacks = std::mem::take(&mut state.rollbacks);
     rollbacks.retain(|_, it| it.answer.is_none() || state.is_frozen_by(it.order.latch_epoch));

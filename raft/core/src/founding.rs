@@ -9,7 +9,7 @@
 
 use redlatch_types::records::{
     AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION,
-    ClientIdentityV1, ConstitutionV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode,
+    CheckV1, ClientIdentityV1, ConstitutionV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode,
     OrganismKind, PolicyClauseV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text, grants_digest,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Name, PublicKey};
@@ -53,6 +53,8 @@ pub struct Terms {
     pub policy_clauses: Vec<PolicyClauseV1>,
     /// The feature level at which the organism starts.
     pub feature_level: u64,
+    /// The checks that landings must pass.
+    pub checks: Vec<CheckV1>,
 }
 
 /// Builds the genesis.
@@ -131,6 +133,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         webauthn_origins: terms.webauthn_origins.clone(),
         relying_parties: terms.relying_parties.clone(),
         mission_refs: Vec::new(),
+        checks: terms.checks.clone(),
     }
 }
 

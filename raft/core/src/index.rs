@@ -56,6 +56,9 @@ pub enum IndexKey {
     Candidate(Digest, IntentDigest),
     /// A person's decline that has not ended the intent, by the digest of their name.
     Decline(IntentDigest, Digest),
+
+    /// A result of a named check, by the digest of its candidate and of the receipt.
+    CheckResult(Digest, Digest),
 }
 
 impl IndexKey {
@@ -87,6 +90,8 @@ impl IndexKey {
             IndexKey::MissionEnd(n) => (19, n.to_be_bytes().to_vec()),
             IndexKey::Candidate(candidate, intent) => (20, [candidate.0, intent.0.0].concat()),
             IndexKey::Decline(intent, person) => (21, [intent.0.0, person.0].concat()),
+
+            IndexKey::CheckResult(candidate, receipt) => (22, [candidate.0, receipt.0].concat()),
         };
         let mut bytes = vec![tag];
         bytes.extend(rest);
@@ -133,6 +138,11 @@ impl IndexKey {
             Event::SafetyTerminal(latch, _) => vec![IndexKey::Terminal(*latch)],
             Event::StateRoot(_) => vec![IndexKey::StateRoot],
             Event::ChallengeIssued(_, _, o) | Event::MissionsRecorded(_, o) => vec![origin(o)],
+            Event::CheckRequested(_, o) => vec![origin(o)],
+            Event::CheckReported(_, it, envelope) => vec![IndexKey::CheckResult(
+                it.release_candidate_digest,
+                envelope.digest(),
+            )],
             Event::Mission(event) => of_mission(event),
             Event::Activated(id, ..) => vec![IndexKey::Effect(*id), IndexKey::Activated(*id)],
             Event::EffectResolved(id, ..) => vec![IndexKey::Effect(*id)],

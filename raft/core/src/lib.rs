@@ -35,6 +35,7 @@
 
 pub mod admit;
 pub mod authority;
+pub mod checks;
 pub mod decide;
 pub mod development;
 pub mod evolve;

@@ -234,5 +234,13 @@ redlatch_types::planted_bugs! {
         RestoredTooHigh,
         /// An agent asks for persons although a grant reaches its landing.
         AgentPicksItsJudge,
+        /// A landing is frozen without a passed receipt of a required check.
+        LandsUnchecked,
+        /// Verifiers decide a landing that changes what its check does.
+        RedefinedCheckCounts,
+        /// A new branch is compared with a commit that the proposer has chosen.
+        AnyBaseCounts,
+        /// A mission succeeds with checks that passed on another commit than it has landed.
+        DeliversUnchecked,
     }
 }

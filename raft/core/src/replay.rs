@@ -292,6 +292,8 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::BootCounted(_, claim) => RawCommand::CountBoot(claim.clone()),
         Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
+        Event::CheckRequested(_, by) => client_command(RawCommand::RequestCheck, by),
+        Event::CheckReported(_, _, receipt) => RawCommand::ReportCheck(receipt.clone()),
         Event::MissionsRecorded(_, by) => client_command(RawCommand::Mission, by),
         Event::Mission(event) => return cause_of_mission_event(&event.basis),
         Event::StateRoot(root) => return Cause::State(Derived::StateRoot(entry_of(root))),

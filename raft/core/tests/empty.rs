@@ -122,6 +122,12 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
         RawCommand::Mission(_, payload) => {
             RawCommand::Mission(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
         }
+        RawCommand::RequestCheck(_, payload) => {
+            RawCommand::RequestCheck(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
+        }
+        RawCommand::ReportCheck(_) => {
+            RawCommand::ReportCheck(sealed_empty::<GateReceiptV1>(world, GATE))
+        }
         RawCommand::VerifyMission(mut reading) => {
             let receipt = sealed_empty::<GateReceiptV1>(world, GATE);
             reading.evidence = RunnerEvidence::Receipt(receipt);

@@ -14,6 +14,7 @@ mod boot;
 mod bounds;
 mod chain;
 mod changes;
+mod checks;
 mod codec;
 mod deciders;
 mod declines;

@@ -6,6 +6,7 @@
 
 pub(super) mod branches;
 pub(super) mod close;
+pub(super) mod delivery;
 pub(super) mod intake;
 pub(super) mod people;
 pub(super) mod proof;

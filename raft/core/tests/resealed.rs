@@ -230,9 +230,13 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
         RawCommand::FreezeIntent(e, _)
         | RawCommand::Withdraw(e, _)
         | RawCommand::OpenChallenge(e, _)
+        | RawCommand::RequestCheck(e, _)
         | RawCommand::Mission(e, _) => vec![(CausalEnvelopeV1::TYPE, e)],
+        RawCommand::ReportCheck(e) => vec![(GateReceiptV1::TYPE, e)],
         RawCommand::VerifyMission(reading) => match &mut reading.evidence {
-            RunnerEvidence::Receipt(e) => vec![(GateReceiptV1::TYPE, e)],
+            RunnerEvidence::Receipt(e) | RunnerEvidence::Failure(e) => {
+                vec![(GateReceiptV1::TYPE, e)]
+            }
             RunnerEvidence::Readback(e) => vec![(ReadbackV1::TYPE, e)],
         },
         RawCommand::Authorize(authorization) => {
@@ -351,6 +355,7 @@ impl Keyring {
         let (RawCommand::FreezeIntent(envelope, payload)
         | RawCommand::Withdraw(envelope, payload)
         | RawCommand::OpenChallenge(envelope, payload)
+        | RawCommand::RequestCheck(envelope, payload)
         | RawCommand::Mission(envelope, payload)) = command
         else {
             return;

@@ -22,9 +22,11 @@ use redlatch_types::{IntentDigest, SubjectId};
 use super::change::Newcomer;
 use crate::dev;
 use crate::found::configs::HostSettings;
+use crate::found::configs::Repository;
 use crate::found::enrol::enrol_locally;
 use crate::found::enrolment::{Enrolment, PartyRole, check_name};
 use crate::found::init::configs::listen;
+use crate::found::init::runner::Sandbox;
 use crate::found::install::public_file::PublicFile;
 
 /// How long an approval may take to come into force.
@@ -158,6 +160,22 @@ pub(super) fn peers(
 }
 
 impl LocalParty {
+    /// The sandbox and the repositories of the organism's first runner service, if it has one.
+    fn first_runner(&self) -> Result<Option<(Sandbox, Vec<Repository>)>, Failure> {
+        let file = self.folder.with_file_name("runner").join("runner.toml");
+        if !file.exists() {
+            return Ok(None);
+        }
+        let config: serde_json::Value = config::load(&Sources::none().file(&file))?;
+        let sources = config["repositories"].as_object().into_iter().flatten();
+        let repositories = sources.map(|(name, it)| Repository {
+            name: name.clone(),
+            source: it.as_str().unwrap_or_default().into(),
+        });
+        let sandbox = serde_json::from_value(config["sandbox"].clone()).unwrap_or_default();
+        Ok(Some((sandbox, repositories.collect())))
+    }
+
     /// Writes the party's files. Returns its configuration file, and the next step.
     pub(super) fn install(
         &self,
@@ -165,6 +183,9 @@ impl LocalParty {
         public: &PublicFile,
     ) -> Result<(PathBuf, String), Failure> {
         let has_authenticator = party.role == PartyRole::Person;
+        let runner = self
+            .first_runner()?
+            .filter(|_| party.role == PartyRole::Runner);
         let host = HostSettings {
             data: if party.role.has_seat() {
                 "./data"
@@ -173,7 +194,8 @@ impl LocalParty {
             }
             .into(),
             listen: self.host,
-            repositories: Vec::new(),
+            repositories: runner.iter().flat_map(|(_, it)| it.clone()).collect(),
+            runner: runner.map(|(it, _)| ("./state".into(), it)),
             git_hosts: Vec::new(),
             diagnostics: Some(self.diagnostics),
             authenticator: match has_authenticator {
@@ -198,6 +220,13 @@ impl LocalParty {
                 format!(
                     "redlatch --config {} gate install --repo PATH",
                     file("gate.toml")
+                ),
+            ),
+            PartyRole::Runner if host.runner.is_some() => (
+                "runner.toml",
+                format!(
+                    "restart redlatch dev, or run env -u REDLATCH_DIR redlatch-runner --config {}",
+                    file("runner.toml")
                 ),
             ),
             _ => (

@@ -39,7 +39,7 @@ pub(crate) struct Kind {
 }
 
 /// All kinds.
-static KINDS: [Kind; 6] = [
+static KINDS: [Kind; 7] = [
     Kind {
         file: "node.toml",
         service: Some("redlatch-node"),
@@ -92,6 +92,14 @@ static KINDS: [Kind; 6] = [
             ("sentinel", Role::Sentinel),
             ("actuator", Role::Actuator),
         ],
+    },
+    Kind {
+        file: "runner.toml",
+        service: Some("redlatch-runner"),
+        reload: Some("systemctl try-reload-or-restart redlatch-runner"),
+        data: "data",
+        roles: &[Role::Runner],
+        calls: &[("nodes", Role::Node)],
     },
     Kind {
         file: "gate.toml",

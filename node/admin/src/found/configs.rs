@@ -13,7 +13,7 @@ use std::path::PathBuf;
 
 use minicbor::{Decode, Encode};
 use redlatch_client::Failure;
-use redlatch_client::config::{ClientConfig, MissionSources};
+use redlatch_client::config::{ClientConfig, MissionSources, RepositoryAddress, is_unset};
 use redlatch_gate::config::GateConfig;
 use redlatch_link::config;
 use redlatch_link::exit::ExitCode;
@@ -27,6 +27,7 @@ use redlatch_types::records::GenesisV1;
 
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
+use super::init::runner;
 use super::plan::Plan;
 use super::{certificates, genesis};
 use crate::found::init::stops;
@@ -102,6 +103,7 @@ pub(crate) mod port {
     pub(super) const HOLD_LINE: u16 = 7701;
     pub(super) const ACTUATOR_DIAGNOSTICS: u16 = 7702;
     pub(super) const GATE_DIAGNOSTICS: u16 = 7802;
+    pub(super) const RUNNER_DIAGNOSTICS: u16 = 7902;
 }
 
 /// `host:port` of all seats with this role, by name.
@@ -162,6 +164,7 @@ pub(crate) fn client(files: ProcessFiles, addresses: &Addresses) -> ClientConfig
         backup: PathBuf::new(),
         missions: MissionSources::default(),
         tls: files.tls,
+        repositories: BTreeMap::new(),
     }
 }
 
@@ -207,6 +210,8 @@ pub(crate) struct HostSettings {
     pub(crate) diagnostics: Option<SocketAddr>,
     /// A person's software authenticator. Empty in production.
     pub(crate) authenticator: PathBuf,
+    /// The data folder and the sandbox of a runner service. `None` if the party has no such service.
+    pub(crate) runner: Option<(PathBuf, runner::Sandbox)>,
 }
 
 /// What a bundle or an admission tells a host about its organism.
@@ -308,7 +313,14 @@ pub(crate) fn print(
         }
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
-        PartyRole::Agent | PartyRole::Runner | PartyRole::Person => {
+        PartyRole::Runner => {
+            return print_runner(
+                client(files, addresses),
+                host,
+                local(port::RUNNER_DIAGNOSTICS),
+            );
+        }
+        PartyRole::Agent | PartyRole::Person => {
             let made = ClientConfig {
                 authenticator: host.authenticator.clone(),
                 ..client(files, addresses)
@@ -335,6 +347,29 @@ fn print_gate(
         ("client.toml", text),
         ("gate.toml", with_checksum(&config::print(&gate)?)),
     ])
+}
+
+/// The files of a runner: for the tool, and for the service.
+fn print_runner(
+    mut client: ClientConfig,
+    host: &HostSettings,
+    diagnostics: SocketAddr,
+) -> Result<Vec<(&'static str, String)>, Failure> {
+    let known = host.repositories.iter().filter(|it| !is_unset(&it.source));
+    client.repositories = known
+        .map(|it| {
+            (
+                it.name.clone(),
+                RepositoryAddress(it.source.display().to_string()),
+            )
+        })
+        .collect();
+    let mut printed = vec![("client.toml", with_checksum(&config::print(&client)?))];
+    if let Some((state, sandbox)) = host.runner.clone() {
+        let service = runner::config(ClientConfig { state, ..client }, sandbox, diagnostics);
+        printed.push(("runner.toml", with_checksum(&config::print(&service)?)));
+    }
+    Ok(printed)
 }
 
 /// The files of a party, relative to the folder of its configuration.

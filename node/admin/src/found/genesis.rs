@@ -59,6 +59,7 @@ pub(crate) fn of(
         grants: Vec::new(),
         policy_clauses: Vec::new(),
         feature_level: SERVED_LEVEL,
+        checks: Vec::new(),
     }))
 }
 

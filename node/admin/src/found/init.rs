@@ -17,6 +17,7 @@
 pub mod certificates;
 pub mod configs;
 pub(crate) mod keys;
+pub(crate) mod runner;
 pub(crate) mod stops;
 pub(crate) mod verifiers;
 
@@ -26,7 +27,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::answer::CreatedOrganism;
-use redlatch_journal::development::{Parties, genesis, genesis_for_benchmarks};
+use redlatch_journal::development::{Parties, genesis_for_benchmarks, genesis_with_checks};
 use redlatch_journal::{EntryId, State};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
@@ -36,7 +37,7 @@ use redlatch_terminal::output::{self, Format};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{GenesisV1, OrganismKind};
+use redlatch_types::records::{CheckV1, GenesisV1, OrganismKind};
 use redlatch_types::{Canonical, Envelope, Name, Refusal};
 
 use certificates::Authority;
@@ -63,7 +64,7 @@ pub struct Shape {
     name: Name,
     /// Name of the repository in which the agent may land commits.
     #[arg(long, default_value = "demo")]
-    repository: Name,
+    pub(crate) repository: Name,
     /// Public record of a passkey, from `redlatch console enrol`; may be repeated. The persons of these passkeys are
     /// then the only persons of the organism.
     #[arg(long = "person-key", value_name = "FILE")]
@@ -77,6 +78,12 @@ pub struct Shape {
     /// The address of each process's host, by the name of the process. `None`: all run on the loopback address.
     #[arg(skip)]
     host_of: Option<HostOf>,
+    /// The checks that landings must pass.
+    #[arg(skip)]
+    pub(crate) checks: Vec<CheckV1>,
+    /// If present, the runner is a service with this sandbox, and all clients know the gated repository.
+    #[arg(skip)]
+    pub(crate) sandbox: Option<runner::Sandbox>,
 }
 
 /// Returns the address of a process's host.
@@ -96,6 +103,16 @@ impl Shape {
             for_benchmarks: true,
             ..Shape::default()
         })
+    }
+
+    /// The same organism with a runner service, in which landings must pass these checks.
+    #[must_use]
+    pub fn with_checks(self, checks: Vec<CheckV1>) -> Shape {
+        Shape {
+            checks,
+            sandbox: Some(runner::Sandbox::default()),
+            ..self
+        }
     }
 
     /// An organism whose processes run on hosts of their own.
@@ -199,7 +216,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
     let parties = parties(&keys, shape);
     let made = match shape.for_benchmarks {
         true => genesis_for_benchmarks(parties),
-        false => genesis(parties),
+        false => genesis_with_checks(parties, shape.checks.clone()),
     };
     let sealed = Envelope::seal(made.scope(), &keys.root, &made);
     check_genesis(&folder, &sealed)?;
@@ -219,7 +236,13 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
             pins.push((format!("{role}/{name}"), vec![spki.to_string()]));
         }
     }
-    configs::write(&folder, &made, pins.into_iter().collect(), shape.host_of)?;
+    configs::write(
+        &folder,
+        &made,
+        pins.into_iter().collect(),
+        shape.host_of,
+        shape.sandbox.as_ref(),
+    )?;
     for name in ["logs", "run"] {
         file::create_private_folder(&folder.join(name))?;
     }
@@ -351,6 +374,8 @@ impl Default for Shape {
             for_benchmarks: false,
             more_agents: &[],
             host_of: None,
+            checks: Vec::new(),
+            sandbox: None,
         }
     }
 }

@@ -36,6 +36,7 @@ use redlatch_terminal::output::{self, Format, note};
 use super::admission::AdmissionFile;
 use super::configs::{self, HostSettings, Repository};
 use super::enrolment::{self, Enrolment, PartyRole};
+use super::init::runner::Sandbox;
 
 use crate::found::init;
 use crate::found::init::verifiers::GitHost;
@@ -68,8 +69,8 @@ pub struct Install {
     /// enrolled address.
     #[arg(long, value_name = "IP")]
     listen: Option<IpAddr>,
-    /// A repository that a verifier judges, and the path or URL from which it fetches candidates; may be repeated. For a
-    /// gate, the repository that it protects.
+    /// A repository that a verifier judges or a runner checks, and the path or URL from which it fetches candidates; may be
+    /// repeated. For a gate, the repository that it protects.
     #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
     repository: Vec<Repository>,
     /// A verifier fetches added repositories only below this URL or folder; may be repeated. Default: beside each
@@ -295,6 +296,13 @@ impl<'a> Installation<'a> {
     /// All files with their content.
     fn files(&self) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
         let host = HostSettings {
+            runner: Some((
+                self.arguments
+                    .data
+                    .as_deref()
+                    .map_or(Ok(DATA.into()), absolute)?,
+                Sandbox::default(),
+            )),
             data: self.data.clone(),
             listen: self.listen_address()?,
             repositories: self.arguments.repository.clone(),
@@ -443,6 +451,9 @@ impl<'a> Installation<'a> {
             PartyRole::Gate => {
                 format!("redlatch --config {folder}/gate.toml gate install --repo PATH")
             }
+            PartyRole::Runner if !self.is_renewal => {
+                "systemctl enable --now redlatch-runner".to_owned()
+            }
             _ if role.has_seat() && self.is_renewal => format!("systemctl reload redlatch-{role}"),
             _ if role.has_seat() => format!("systemctl enable --now --no-block redlatch-{role}"),
             _ => format!("export REDLATCH_CONFIG={folder}/client.toml; redlatch status"),
@@ -471,7 +482,11 @@ impl<'a> Installation<'a> {
             PartyRole::Person => format!(
                 "when the processes of all hosts run: redlatch --config {folder}/client.toml found agree {folder}/bundle"
             ),
-            PartyRole::Agent | PartyRole::Runner => format!(
+            PartyRole::Runner => {
+                "when an operator has started the organism: systemctl enable --now redlatch-runner"
+                    .to_owned()
+            }
+            PartyRole::Agent => format!(
                 "when an operator has started the organism: redlatch --config {folder}/client.toml status"
             ),
         }

@@ -227,6 +227,7 @@ fn other_configurations(
         ("actuator", "actuator.toml", "nodes"),
         ("clients", "client.toml", "nodes"),
         ("clients", "gate.toml", "nodes"),
+        ("clients", "runner.toml", "nodes"),
     ];
     let mut all = Vec::new();
     for (subfolder, file, table) in locations {

@@ -67,6 +67,13 @@ pub(super) fn next_text(answer: &NextStep) -> String {
     let claimed = answer.claimed.iter().map(|it| ("claimed", it.clone()));
     let declined = answer.declined.iter().map(|it| ("declined", it.clone()));
     pairs.extend(claimed.chain(declined));
+    pairs.extend(answer.failed.iter().map(|it| ("failed", it.clone())));
+    pairs.extend(
+        answer
+            .waiting_since
+            .iter()
+            .map(|it| ("waiting since", it.clone())),
+    );
     pairs.push((
         "next",
         with_stop(&answer.next, answer.stopped_by.as_deref()),
@@ -198,6 +205,8 @@ mod tests {
             claimed: Some("commit 1a2b".to_owned()),
             declined: Some("alice: a test is missing".to_owned()),
             command: None,
+            failed: None,
+            waiting_since: None,
         });
         let words = [
             "commit 1a2b",

@@ -108,6 +108,8 @@ pub struct Status {
     pub certificates: Vec<Certificate>,
     /// What operators should do next after an outage, or after a recovery.
     pub hints: Vec<String>,
+    /// Repositories without a named check. A receipt for any command counts there.
+    pub unchecked_repositories: Vec<String>,
 }
 
 /// Whether a verifier answers.

@@ -256,6 +256,18 @@ pub enum EventView {
         repository: String,
         url: String,
     },
+    CheckRequested {
+        /// All tries of one check on one commit and base have the same id.
+        job: String,
+        repository: String,
+        check: String,
+        commit: String,
+    },
+    CheckReported {
+        job: String,
+        runner: String,
+        verdict: String,
+    },
     /// This build cannot read the leaf. It has no fields.
     #[serde(rename = "unknown to this build")]
     Unknown,

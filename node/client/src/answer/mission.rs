@@ -59,6 +59,10 @@ pub struct NextStep {
     pub claimed: Option<String>,
     /// The person who said no last, and the reason. `None` if the agent has acted on it.
     pub declined: Option<String>,
+    /// Why the last claim does not hold, as a runner has signed it. `None` if no runner has refuted it.
+    pub failed: Option<String>,
+    /// When an agent has acted last. RFC 3339 in UTC.
+    pub waiting_since: Option<String>,
     /// The command to run. `None` if the journal goes on by itself.
     pub command: Option<String>,
 }

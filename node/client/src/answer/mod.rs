@@ -16,6 +16,7 @@
 mod backup;
 mod bench;
 mod chaos;
+mod check;
 mod cluster;
 mod event;
 mod failure;
@@ -44,6 +45,7 @@ pub use bench::{
 pub use chaos::{
     ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport,
 };
+pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
     AskedVerifier, Certificate, CreatedOrganism, FoundingAnswer, NewNode, Node, PendingRollback,
     Pinned, Pins, Process, RejoinedNode, Running, Serving, State, Status,
@@ -134,6 +136,8 @@ answers![
     Comparison,
     Bench,
     ChaosReport,
+    CheckLog,
+    CommitChecks,
     Claimed,
     Collected,
     DecisionTimes,

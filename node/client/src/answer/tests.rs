@@ -324,8 +324,11 @@ structures! {
     Status {
         organism, organism_name, development, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
-        rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints
+        rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints, unchecked_repositories
     }
+    CommitChecks { repository, commit, tries, is_cut }
+    CheckTry { check, number, state, runner, findings, log_digest }
+    CheckLog { log_digest, log }
     Certificate { holder, expires_at_ms, note }
     Stop { outbox, latches, hold }
     PendingRollback { latch, intent, resource, state }
@@ -362,7 +365,7 @@ structures! {
         branches, events
     }
     ExportedMissions { folder, missions, records, confirmed }
-    NextStep { mission, goal, next, who, stopped_by, contract, claimed, declined, command }
+    NextStep { mission, goal, next, who, stopped_by, contract, claimed, declined, command, failed, waiting_since }
     NewKey { public_key, file }
     KeyStatus { quorum_key_epoch, confirmed, roster_epoch, verifiers }
     SeatedVerifier { verifier, seat, domain, vote_key, may_be_down }
@@ -450,6 +453,8 @@ variants! {
     MissionsRecorded { records, by }
     Voided { intent, transaction }
     RepositoryAdded { repository, url }
+    CheckRequested { job, repository, check, commit }
+    CheckReported { job, runner, verdict }
     Unknown {}
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
 
 use redlatch_link::exit::ExitCode;
@@ -38,38 +38,42 @@ struct Content {
 /// Files by path.
 type Files = BTreeMap<Vec<u8>, Content>;
 
-/// Fetches a commit from `source` and checks it out below `work`. Git checks the received objects, and the commit is
+/// Fetches a commit from `source` into a new clone below `work`. Git checks the received objects, and the commit is
 /// hashed here again.
 ///
 /// # Errors
-/// [`Failure`] with git's reason, or with the names of the files that differ from the commit.
-pub(super) fn checkout(
+/// [`Failure`] with git's reason.
+pub(super) fn fetched(
     work: &Path,
     source: &str,
     id: &ObjectId,
     format: ObjectFormat,
     reporter: &Reporter,
-) -> Result<PathBuf, Failure> {
+) -> Result<Git, Failure> {
     let tree = work.join("tree");
     for name in ["tree", "home", "tmp"] {
         fs::create_dir(work.join(name)).map_err(|error| failed("make a folder", &error))?;
     }
-    let git = Git::in_folder(&tree);
-    let object_format = match format {
-        ObjectFormat::Sha1 => "--object-format=sha1",
-        ObjectFormat::Sha256 => "--object-format=sha256",
-    };
-    git.run(&["init", "-q", "--template=", object_format, "."])?;
+    let git = Git::init(&tree, format)?;
     fetch(&tree, source, id, reporter)?;
     git.commit(id, format)?;
+    Ok(git)
+}
+
+/// Checks out a fetched commit.
+///
+/// # Errors
+/// [`Failure`] with git's reason, or with the names of the files that differ from the commit.
+pub(super) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
+    let tree = git.folder();
     if git.has_gitlinks(id)? {
         let text = format!("commit {id} contains submodules, which are not supported");
         return Err(Failure::new(ExitCode::Refused, text).hint("use a commit without submodules"));
     }
-    check_out_unchanged(&git, &tree, id)?;
-    let checked_out = found(&tree, format).map_err(|error| failed("read the checkout", &error))?;
-    match difference(&committed(&git, id)?, &checked_out) {
-        None => Ok(tree),
+    check_out_unchanged(git, tree, id)?;
+    let checked_out = found(tree, format).map_err(|error| failed("read the checkout", &error))?;
+    match difference(&committed(git, id)?, &checked_out) {
+        None => Ok(()),
         Some(difference) => {
             let text = format!("the checkout differs from commit {id}: {difference}");
             Err(Failure::new(ExitCode::Error, text).hint(
@@ -96,7 +100,12 @@ pub(super) fn remove(work: &Path, reporter: &Reporter) {
 }
 
 /// Fetches the commit. Runs in the caller's folder, because relative paths in the caller's git settings start there.
-fn fetch(tree: &Path, source: &str, id: &ObjectId, reporter: &Reporter) -> Result<(), Failure> {
+pub(crate) fn fetch(
+    tree: &Path,
+    source: &str,
+    id: &ObjectId,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
     let folder = Path::new(source).canonicalize().ok();
     let source = folder
         .as_ref()

@@ -155,7 +155,7 @@ fn passes_a_pipe_on(words: &[&str]) -> bool {
 ///
 /// # Errors
 /// [`Failure`] that says how to write the command.
-pub(crate) fn check_passable(line: &str) -> Result<(), Failure> {
+pub fn check_passable(line: &str) -> Result<(), Failure> {
     pipes(line)?;
     let is_silent = |words: &Vec<&str>| {
         matches!(
@@ -168,6 +168,19 @@ pub(crate) fn check_passable(line: &str) -> Result<(), Failure> {
         return Err(usage(text).hint("append && echo ok"));
     }
     Ok(())
+}
+
+/// A script that runs a line, and itself fails if a command inside a pipe has failed. It needs the file `record`.
+///
+/// # Errors
+/// [`Failure`] if the pipes of the line cannot be watched.
+pub fn self_checking(line: &str, record: &Path) -> Result<String, Failure> {
+    let script = Script::new(line, record)?;
+    let record = record.to_string_lossy().replace('\'', r"'\''");
+    Ok(format!(
+        "(\n{}\n); code=$?\nif [ $code = 0 ] && [ -e '{record}' ]; then echo 'redlatch: a command inside a pipe has failed'; code=1; fi\nexit $code",
+        script.text
+    ))
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use redlatch_link::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, MissionCommandV1, ProposalV1,
-    WithdrawalV1,
+    CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, MissionCommandV1,
+    ProposalV1, WithdrawalV1,
 };
 use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
 
@@ -44,6 +44,18 @@ impl Signer {
         let payload = Bytes(question.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::OpenChallenge(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed RequestCheck command.
+    pub(crate) fn request_check(
+        &self,
+        stamp: &Stamp,
+        request: &Request,
+        check: &CheckRequestV1,
+    ) -> Vec<u8> {
+        let payload = Bytes(check.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::RequestCheck(envelope, payload).to_canonical()
     }
 
     /// Builds a signed command about a mission.

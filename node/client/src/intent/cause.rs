@@ -29,7 +29,8 @@ pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The stage of an undecided intent, as nodes report it.
 pub(super) const UNDECIDED_STAGE: &str = "frozen";
 
-const STOPPED: &str = "a RED or another stop covers this intent";
+/// The cause under a stop.
+pub(crate) const STOPPED: &str = "a RED or another stop covers this intent";
 const EPOCH_ENDED: &str = "a change or a stop of the organism has ended the epoch of this intent";
 /// The cause for the loser of two landings.
 pub(crate) const BRANCH_MOVED: &str = "the branch has moved on";
@@ -61,7 +62,7 @@ const HINTS: [(&str, &str); 17] = [
     ("an epoch that has ended", AFTER_EPOCH),
     (
         BRANCH_MOVED,
-        "fetch the branch, rebase on it, attest the new commit, and run redlatch land again",
+        "redlatch land --rebase rebases and lands; if you pass --evidence, fetch the branch, rebase on it, attest the new commit, and run redlatch land again",
     ),
     (ALREADY_LANDED, "there is nothing to land"),
     (

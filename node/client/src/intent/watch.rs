@@ -9,6 +9,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_types::event::{Basis, Event};
+use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::records::{
     AbortReason, AuthorityVariant, OutcomeKind, PositiveAuthorityTransactionV1,
     SovereignActionIntentV1, Text, WithdrawalV1,
@@ -90,6 +91,8 @@ pub(crate) struct Watch<'a> {
     /// State time at which the intent or its decision expires.
     expires_at: u64,
     leaves: Tail,
+    /// How long a ballot may take, if the leader has said that it needs more than the usual time.
+    ballot_time: Duration,
     progress_lines: ProgressLines,
 }
 
@@ -118,11 +121,17 @@ impl<'a> Watch<'a> {
             record: *record,
             leaves: Tail::new(&client.nodes, next),
             progress_lines: ProgressLines::default(),
+            ballot_time: Duration::ZERO,
         })
     }
 
     pub(crate) fn intent(&self) -> IntentDigest {
         self.intent
+    }
+
+    /// How long a ballot may take, if that is more than usual.
+    pub(crate) fn ballot_time(&self) -> Duration {
+        self.ballot_time
     }
 
     /// Whether persons decide the intent.
@@ -218,6 +227,7 @@ impl<'a> Watch<'a> {
         let surroundings = Surroundings::fetch(client, intent, PROGRESS_INTERVAL).await;
         let progress = client.nodes.progress(self.intent, PROGRESS_INTERVAL).await;
         let progress = progress.ok()?;
+        self.ballot_time = Duration::from_millis(progress.ballot_ms.min(VERDICT_TTL_MS_MAX));
         self.progress_lines.report_new(client, &progress);
         let observation = Observation {
             intent,

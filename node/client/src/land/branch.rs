@@ -6,12 +6,16 @@ use redlatch_proto::v1;
 use redlatch_types::Refusal;
 use redlatch_types::records::{GitRef, Text};
 
-use super::{Plan, push};
+use super::Plan;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::{self, Git, ObjectFormat, ObjectId};
 use crate::intent::cause::{ALREADY_LANDED, BRANCH_MOVED, Cause};
 use crate::progress::Progress;
+use crate::push;
+
+/// A part of the cause if journal and repository disagree, as they do for a moment during each landing.
+const IN_THE_JOURNAL: &str = "in the journal, but";
 
 /// The full name of the branch in `--ref`.
 ///
@@ -60,7 +64,7 @@ fn head(
     match &resource_state.head {
         Some(head) if *head != current_head => {
             let text = format!(
-                "refused: {}: the branch head is {} in the journal, but {} in the repository",
+                "refused: {}: the branch head is {} {IN_THE_JOURNAL} {} in the repository",
                 Refusal::StaleHead.code(),
                 hex_or_nothing(head),
                 hex_or_nothing(&current_head)
@@ -75,7 +79,7 @@ fn head(
                      run redlatch gate reconcile there"
                 }
             };
-            Err(Failure::new(ExitCode::Refused, text).hint(hint))
+            Err(Failure::of_refusal(Refusal::StaleHead, text).hint(hint))
         }
         _ => Ok(current_head),
     }
@@ -116,4 +120,12 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
     }
     let what = format!("{BRANCH_MOVED} to {head}, and the commit is not based on that");
     Err(Cause::over(Refusal::StaleHead, what).failure())
+}
+
+/// Whether a landing has failed only because another one came first.
+pub(super) fn has_lost_a_race(failure: &Failure) -> bool {
+    failure.refusal == Some(Refusal::StaleHead)
+        && [BRANCH_MOVED, IN_THE_JOURNAL]
+            .iter()
+            .any(|it| failure.text.contains(it))
 }

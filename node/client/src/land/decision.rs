@@ -14,6 +14,7 @@ use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{ActionPayload, AuthorityVariant, ProposalV1};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
+use super::checks::Checked;
 use super::evidence::Evidence;
 use super::{Plan, RETRY_PAUSE, Start, WAIT, resume_hint};
 use crate::client::request::Request;
@@ -42,6 +43,7 @@ pub(super) struct Proposer<'a> {
     pub(super) signer: &'a Signer,
     pub(super) in_force: &'a InForce,
     pub(super) plan: &'a Plan<'a>,
+    pub(super) checked: Checked,
 }
 
 impl<'a> Proposer<'a> {
@@ -57,8 +59,16 @@ impl<'a> Proposer<'a> {
         let (started, mut pause) = (Monotonic::now(), Duration::ZERO);
         loop {
             let mut watch = self.follow(intent, started).await?;
-            let until = started.plus(self.wait(&watch));
-            let (failure, prospect) = match self.await_commit(&mut watch, until).await {
+            let mut until = started.plus(self.wait(&watch));
+            let mut waited = self.await_commit(&mut watch, until).await;
+            if matches!(waited, Ok(CommitWait::TimedOut(_)))
+                && started.plus(self.wait(&watch)) > until
+            {
+                // A verifier needs minutes for its evaluators.
+                until = started.plus(self.wait(&watch));
+                waited = self.await_commit(&mut watch, until).await;
+            }
+            let (failure, prospect) = match waited {
                 Ok(CommitWait::Committed(commit_leaf)) => return Ok((watch, commit_leaf)),
                 Ok(CommitWait::Ended(failure)) => return Err(self.with_restart_hint(failure)),
                 Ok(CommitWait::Rejected(cause) | CommitWait::TimedOut(Some(cause))) => {
@@ -88,7 +98,7 @@ impl<'a> Proposer<'a> {
         let default = match watch.is_for_persons() {
             // The journal shows the expiry first, unless the nodes are down.
             true => watch.lifetime() + WAIT,
-            false => WAIT,
+            false => WAIT + watch.ballot_time(),
         };
         self.plan.wait.unwrap_or(default)
     }
@@ -189,10 +199,15 @@ impl<'a> Proposer<'a> {
         proposal.evidence = plan.evidence.iter().map(|it| it.digest).collect();
         proposal.evidence.sort();
         proposal.evidence.dedup();
+        proposal.base_optional = self.checked.base.clone();
+        proposal.waived_checks = plan.waived.clone();
         if plan.ask {
             self.ask_persons(&mut proposal, now)?;
         }
-        let variant = variant(self.in_force, &proposal);
+        let variant = match self.checked.is_for_persons {
+            true => Some(AuthorityVariant::Human),
+            false => variant(self.in_force, &proposal),
+        };
         let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
         let has_grant = proposal.applicable_grant_id.is_some();
         if variant == Some(AuthorityVariant::Policy) && has_grant && lacks_receipts {
@@ -208,7 +223,8 @@ impl<'a> Proposer<'a> {
                 signer.freeze(stamp, request, &proposal)
             })
             .await?;
-        let has_authority = has_grant || proposal.asks_persons_optional.is_some();
+        let has_authority =
+            has_grant || self.checked.is_for_persons || proposal.asks_persons_optional.is_some();
         let explain = |refusal| freeze_failure(refusal, plan.mission.is_some(), has_authority);
         accepted_intent(submitted, explain)
     }
@@ -239,6 +255,17 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
 fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
     let hint = match refusal {
         Refusal::StaleHead => return Cause::over(refusal, BRANCH_MOVED).failure(),
+        Refusal::CheckMissing => {
+            return Cause::over(
+                Refusal::EpochFenced,
+                "the checks or their runners have changed",
+            )
+            .failure()
+            .hint("run redlatch land again");
+        }
+        Refusal::RedLatched | Refusal::Frozen => {
+            "a stop covers a mission of yours that lands on this branch, or you: redlatch red show names the cause"
+        }
         Refusal::Unauthorized if !has_authority => {
             "no grant reaches this landing: add --ask, and persons decide it. Landing alone needs tier A3, and a reset \
              lowers grants to tier A0: see redlatch propose grant restore, or else redlatch propose grant promote"
@@ -342,7 +369,6 @@ fn still_frozen(intent: IntentDigest, failure: &Failure) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use std::path::PathBuf;
 
     use redlatch_types::Digest;
 
@@ -383,11 +409,10 @@ mod tests {
         }
     }
 
-    /// After the freeze, an unreadable file would leave the intent frozen.
     #[test]
-    fn sends_the_receipts_without_reading_their_files_again() {
+    fn sends_only_the_receipts_among_the_evidence() {
         let evidence = |receipt: Option<&[u8]>| Evidence {
-            file: PathBuf::from("/dev/null/deleted"),
+            unpushed: None,
             digest: Digest::ZERO,
             receipt: receipt.map(<[u8]>::to_vec),
         };

@@ -9,7 +9,7 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_gate::push::{EVIDENCE, EVIDENCE_BYTES_MAX, enrolled};
+use redlatch_gate::push::{EVIDENCE_BYTES_MAX, enrolled};
 use redlatch_link::attestation::{self, Statement};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file;
@@ -24,7 +24,8 @@ const EVIDENCE_HINT: &str =
 
 /// A file that is valid evidence for the commit.
 pub(super) struct Evidence {
-    pub(super) file: PathBuf,
+    /// The content. `None` if a runner has pushed it to the gate already.
+    pub(super) unpushed: Option<Vec<u8>>,
     /// SHA-256 of the file. The intent names the evidence by it.
     pub(super) digest: Digest,
     /// The content of a gate receipt, which a policy may require. `None` for an attestation.
@@ -32,9 +33,13 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
-    /// The ref from which verifiers fetch the file.
-    pub(super) fn reference(&self) -> String {
-        format!("{EVIDENCE}{}", self.digest)
+    /// The receipt of a named check.
+    pub(super) fn of_runner(receipt: Vec<u8>) -> Evidence {
+        Evidence {
+            unpushed: None,
+            digest: Digest::of(&receipt),
+            receipt: Some(receipt),
+        }
     }
 }
 
@@ -57,7 +62,7 @@ pub(super) fn read(
             };
             checked.map_err(|fault| fault.into_failure(path))?;
             Ok(Evidence {
-                file: path.clone(),
+                unpushed: Some(bytes.clone()),
                 digest: Digest::of(&bytes),
                 receipt: is_receipt.then_some(bytes),
             })

@@ -28,6 +28,8 @@ pub enum Act {
     Complete(Vec<String>),
     /// Cancel a mission that persons have not confirmed yet.
     CancelDraft,
+    /// End the mission as failed, for this reason.
+    GiveUp(String),
 }
 
 /// What the verifier of the current contract will find.
@@ -73,6 +75,7 @@ impl Act {
             Act::Assign(_) => "assigned",
             Act::Complete(_) => "completed",
             Act::CancelDraft => "cancelled",
+            Act::GiveUp(_) => "failed",
         }
     }
 
@@ -108,6 +111,7 @@ impl Act {
                 .text("purpose", purpose),
             Act::Assign(agent) => of("mission assign").text("agent", agent),
             Act::Complete(notes) => of("mission close").texts("notes", notes),
+            Act::GiveUp(reason) => of("mission give-up").text("reason", reason),
             Act::CancelDraft => of("mission close").text("draft", true),
         }
     }

@@ -19,9 +19,9 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    BranchKind, BriefV1, ClaimV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis,
-    MissionChange, MissionCommandV1, MissionEventV1, MissionReadingV1, ReadbackV1, ReadinessV1,
-    RunnerEvidence,
+    BranchKind, BriefV1, CausalEnvelopeV1, ClaimV1, ContractV1, GateReceiptV1, MissionActV1,
+    MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, MissionReadingV1, ReadbackV1,
+    ReadinessV1, RunnerEvidence,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, MissionNumber, NotCanonical};
@@ -213,6 +213,66 @@ impl MissionFacts {
         found.map(Some).ok_or_else(|| other_text("proof"))
     }
 
+    /// The full id of the commit that the current claim is about: the agent's, or the landed one if a step is repeated.
+    pub(super) fn claimed_commit(&self, contract: &ContractV1) -> Option<String> {
+        let value = self.state.path.last()?.claim.as_ref()?.value;
+        let landed = self
+            .state
+            .delivery
+            .landed
+            .get(&contract.place)
+            .map(|it| hex::encode(&it.0));
+        let landed = landed.filter(|it| commit_value(contract, it).is_ok_and(|it| it == value));
+        landed.or_else(|| Some(claimed_commit(&self.claim()?, contract)?.to_owned()))
+    }
+
+    /// Whether persons have confirmed the current contract: it is a step, and a receipt proves that the mission is open.
+    pub(super) async fn is_confirmed(&self, client: &Client) -> Result<bool, Failure> {
+        let is_step = self.state.path.last().is_some_and(|it| it.branch.is_none());
+        let opened = self
+            .events
+            .iter()
+            .find(|it| is_step && it.change == MissionChange::Opened);
+        let Some(MissionEventV1 { head, .. }) = opened else {
+            return Ok(false);
+        };
+        let (event, _) = client
+            .proven(At::IndexKey(
+                IndexKey::Mission(self.number, *head).to_bytes(),
+            ))
+            .await?;
+        Ok(of_mission(event, self.number, *head)?.change == MissionChange::Opened)
+    }
+
+    /// Why the current claim does not hold, and how many tries of this contract have failed. `None` without a failure.
+    pub(super) fn failure(&self) -> Option<String> {
+        self.state.path.last()?.failure?;
+        let contract = self.state.current_contract()?.digest;
+        let failures = self.events.iter().filter_map(|it| match &it.basis {
+            MissionBasis::Reading(reading) if reading.contract.digest() == contract => {
+                failure_in(reading)
+            }
+            _ => None,
+        });
+        let failures: Vec<String> = failures.collect();
+        Some(format!("try {}: {}", failures.len(), failures.last()?))
+    }
+
+    /// State time of the last act of an agent.
+    pub(super) fn last_act_at(&self) -> Option<u64> {
+        self.events
+            .iter()
+            .rev()
+            .find_map(|event| match &event.basis {
+                MissionBasis::Command(it) => Some(
+                    CausalEnvelopeV1::from_canonical(&it.envelope.body.0)
+                        .ok()?
+                        .issued_at,
+                ),
+                _ => None,
+            })
+    }
+
     /// The agent's claim about the current contract.
     pub fn claim(&self) -> Option<ClaimV1> {
         let value = self.state.path.last()?.claim.as_ref()?.value;
@@ -238,7 +298,7 @@ fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
                 let result = seen(reading).unwrap_or_else(|| readback.result.to_string());
                 (result, readback.read_at_clock)
             }
-            RunnerEvidence::Receipt(_) | RunnerEvidence::Readback(_) => return None,
+            _ => return None,
         },
         MissionBasis::Answer(answer) if answer.assertion.digest() == proof => {
             return Some("yes, as a person signed".to_owned());
@@ -248,14 +308,32 @@ fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
     Some(format!("{result}, at {}", rfc3339(at)))
 }
 
-/// What a runner read, and where. `None` for a gate receipt, and for a readback that only repeats the target.
+/// What a runner read, and where. `None` for a passed gate receipt, and for a readback that only repeats the target.
 pub(super) fn seen(reading: &MissionReadingV1) -> Option<String> {
     let RunnerEvidence::Readback(signed) = &reading.evidence else {
-        return None;
+        return failure_in(reading);
     };
     let readback = ReadbackV1::from_canonical(&signed.body.0).ok()?;
     let (result, source) = (readback.result, readback.resolved_target);
     (source != reading.contract.target).then(|| format!("{result}, read from {source}"))
+}
+
+/// The findings of a failure.
+fn failure_in(reading: &MissionReadingV1) -> Option<String> {
+    let RunnerEvidence::Failure(signed) = &reading.evidence else {
+        return None;
+    };
+    let findings = GateReceiptV1::from_canonical(&signed.body.0)
+        .ok()?
+        .verdict_and_findings
+        .findings;
+    Some(
+        findings
+            .iter()
+            .map(|it| it.as_str())
+            .collect::<Vec<_>>()
+            .join("; "),
+    )
 }
 
 /// The commit that a claim is about, if its note begins with it and it has the claimed digest.

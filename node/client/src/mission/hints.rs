@@ -215,6 +215,7 @@ fn of_act(
              --amount N --judge TARGET --claim TEXT",
             state.budget.saturating_sub(state.spent)
         ),
+        (Refusal::Incomplete, MissionActV1::GiveUp(_)) => "say why with --reason".to_owned(),
         (Refusal::Incomplete, MissionActV1::Branch(branch)) => of_branch(branch)?.to_owned(),
         (Refusal::LimitExceeded, _) => of_limit(act, summary, state),
         (Refusal::MissionBlocked, _) if state.path.iter().any(|it| it.branch.is_some()) => {
@@ -256,7 +257,7 @@ fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission
                 ),
             }
         }
-        MissionActV1::Complete(_) if summary.has_slot => {
+        MissionActV1::Complete(_) | MissionActV1::GiveUp(_) if summary.has_slot => {
             open_effect(MissionNumber(summary.mission))
         }
         _ => position(summary, state),

@@ -23,6 +23,8 @@ pub mod show;
 mod target;
 mod verify;
 
+use std::path::Path;
+
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
 use redlatch_link::exit::ExitCode;
@@ -31,17 +33,20 @@ use redlatch_link::nodes::Submitted;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::records::{
-    BranchV1, ClaimV1, ContractV1, GitRef, LandPayload, MissionActV1, MissionBasis,
-    MissionCommandV1, ProofMethod, StepPhase, Text,
+    BranchV1, ClaimV1, ContractV1, MissionActV1, MissionBasis, MissionCommandV1, ProofMethod,
+    StepPhase, candidate_digest,
 };
-use redlatch_types::{Bytes, Canonical, Digest, EventId, MissionNumber, Refusal, ResourceId};
+use redlatch_types::{Bytes, Canonical, Digest, EventId, MissionNumber, Name, Refusal, ResourceId};
 
 use crate::answer::MissionChanged;
 use crate::attest::source;
 use crate::client::request::{Content, Request};
 use crate::client::{Client, Signer, Stamp};
+use crate::clone::Remote;
 use crate::failure::{Failure, refused, unexpected_answer, usage};
+use crate::git::Git;
 use crate::progress::Reporter;
+use crate::push;
 use brief::{Caller, names, text};
 use facts::{MissionFacts, fetch_head, fetch_live_state};
 
@@ -189,6 +194,13 @@ async fn built(
                 refused(Refusal::WrongState).hint(position)
             })?;
             let claim = claim(mission, it, &contract, client.reporter())?;
+            if let Some(commit) = it
+                .commit
+                .as_deref()
+                .filter(|_| contract.method == ProofMethod::Command)
+            {
+                offer(client, signer, &contract.place, commit).await?;
+            }
             return Ok((MissionActV1::Claim(claim), facts.state.head));
         }
         Act::Branch(it) => {
@@ -225,8 +237,41 @@ async fn built(
             MissionActV1::Complete(notes.collect::<Result<_, _>>()?)
         }
         Act::CancelDraft => MissionActV1::Cancel,
+        Act::GiveUp(reason) => MissionActV1::GiveUp(text("--reason", reason)?),
     };
     Ok((act, fetch_head(client, mission).await?))
+}
+
+/// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A runner that a
+/// person starts can have another source, so the claim does not depend on the push.
+async fn offer(
+    client: &Client,
+    signer: &Signer,
+    repository: &Name,
+    commit: &str,
+) -> Result<(), Failure> {
+    let (git, in_force) = (Git::in_folder(Path::new(".")), client.in_force().await?);
+    let local = git
+        .format()
+        .and_then(|format| Ok((git.resolve(commit, format)?, format)));
+    // Without either, nothing says that the clone's remote has a gate.
+    let has_checks = in_force
+        .constitution
+        .checks
+        .iter()
+        .any(|it| it.repository == *repository);
+    let is_gated = has_checks || client.config().address_of(repository.as_str()).is_some();
+    let remote = Remote::find(client, (signer, &in_force), &git, Some(repository), "");
+    if let (Ok((commit, format)), Ok(remote), true) = (local, remote, is_gated) {
+        let scope = *client.signed_status().await?.scope();
+        if let Err(failure) = push::candidate(&git, &remote, &commit, format, (signer, scope)) {
+            client.reporter().notice(format!(
+                "a runner service cannot fetch the commit: {}",
+                failure.text
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The claim about a contract. Its value is the digest of what the verifier will find.
@@ -312,16 +357,7 @@ fn candidate(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
     let bytes = bytes.ok_or_else(|| {
         usage("--commit is not a full object id").hint("git rev-parse prints one")
     })?;
-    // The digest of a candidate does not depend on the branch.
-    let land = LandPayload {
-        resource: GitRef {
-            repository: contract.place.clone(),
-            reference: Text::default(),
-        },
-        old: Bytes::default(),
-        new: Bytes(bytes),
-    };
-    Ok(land.candidate_digest())
+    Ok(candidate_digest(&contract.place, &Bytes(bytes)))
 }
 
 /// Mission and event number in the reply to a command about a mission.
@@ -430,6 +466,8 @@ fn check_step(mission: MissionNumber, state: &Mission, step: u64) -> Result<(), 
 
 #[cfg(test)]
 mod tests {
+    use redlatch_types::records::Text;
+
     use super::*;
 
     #[test]

@@ -286,6 +286,7 @@ pub(super) mod tests {
             claim: None,
             landing: None,
             proof: None,
+            failure: None,
         };
         let state = Mission {
             head: 2,
@@ -313,6 +314,7 @@ pub(super) mod tests {
             spent: 0,
             used: BTreeSet::new(),
             proposer: brief.agent.clone(),
+            delivery: Default::default(),
         };
         MissionFacts {
             number: MissionNumber(7),

@@ -7,16 +7,16 @@ use redlatch_link::exit::ExitCode;
 use redlatch_model::view::shorten;
 use redlatch_proto::v1;
 use redlatch_types::records::{
-    ActionClass, BriefV1, ClientIdentityV1, ContractV1, MissionActV1, MissionBasis, MissionChange,
-    MissionEventV1, OpenBranchV1, ProofMethod, RunnerEvidence, StepPhase,
+    ActionClass, BriefV1, ClientIdentityV1, ContractV1, GitRef, MissionActV1, MissionBasis,
+    MissionChange, MissionEventV1, OpenBranchV1, ProofMethod, RunnerEvidence, StepPhase,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
 
 use super::brief::url_host;
 use super::facts::{
-    MissionFacts, act, branch_contract, claimed_commit, fetch_brief, fetch_events, fetch_goal,
-    fetch_live, first_state, seen,
+    MissionFacts, act, branch_contract, fetch_brief, fetch_events, fetch_goal, fetch_live,
+    first_state, seen,
 };
 use super::hints;
 use super::history::{BranchState, History, last_no};
@@ -124,7 +124,9 @@ pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<NextStep, Fail
         next: next.to_owned(),
         who: who(next, facts, contract.as_ref(), rules),
         stopped_by: not_empty(facts.summary.stopped_by.clone()),
-        command: command(next, facts, contract.as_ref()),
+        command: command(next, facts, contract.as_ref(), rules),
+        failed: facts.failure(),
+        waiting_since: facts.last_act_at().map(rfc3339),
         claimed: contract.as_ref().and_then(|it| claimed(facts, it)),
         declined: last_no(&facts.events),
         contract: current(facts, contract.as_ref()),
@@ -133,11 +135,13 @@ pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<NextStep, Fail
 
 /// What the agent has claimed about the current contract.
 fn claimed(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
+    if let Some(commit) = facts.claimed_commit(contract) {
+        return Some(format!("commit {commit}"));
+    }
     let claim = facts.claim()?;
-    Some(match claimed_commit(&claim, contract) {
-        Some(commit) => format!("commit {commit}"),
-        None if contract.method == ProofMethod::Judgement => claim.note.to_string(),
-        None => format!("digest {}", claim.value),
+    Some(match contract.method {
+        ProofMethod::Judgement => claim.note.to_string(),
+        _ => format!("digest {}", claim.value),
     })
 }
 
@@ -184,32 +188,51 @@ pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
 }
 
 /// The command that does what the mission waits for.
-fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<String> {
+fn command(
+    next: &str,
+    facts: &MissionFacts,
+    contract: Option<&ContractV1>,
+    rules: &InForce,
+) -> Option<String> {
     let id = facts.number.id();
     let mission = format!("redlatch mission {next} {id}");
     Some(match next {
         "ready" => format!("redlatch mission new FILE --renew {id}"),
         "confirm" => mission,
         "land" => {
-            let target = contract.map_or("REF", |it| it.target.as_str());
+            let contract = contract?;
+            let branch = GitRef {
+                repository: contract.place.clone(),
+                reference: contract.target.clone(),
+            };
             let is_in_branch = current_branch(facts).is_some();
             let step = facts.state.current_step().filter(|_| !is_in_branch);
             let step = step.map_or_else(String::new, |it| format!(" --step {}", it + 1));
+            // Without named checks, only the agent knows where its receipt is.
+            let evidence = match rules.constitution.checks_of(&branch).next() {
+                Some(_) => "",
+                None => " --evidence RECEIPT",
+            };
             format!(
-                "redlatch land --mission {id}{step} --repo URL --ref {target} --commit COMMIT --evidence RECEIPT"
+                "redlatch land --mission {id}{step} --ref {}{evidence}",
+                branch.reference
             )
         }
-        "claim" => format!("{mission} {}", contract.map_or("", claim_options))
-            .trim_end()
-            .to_owned(),
-        "verify" => {
-            let options = contract.map_or("", runner_options);
-            let claim = facts.claim();
-            let commit = claim.as_ref().zip(contract);
-            let commit = commit.and_then(|(claim, contract)| claimed_commit(claim, contract));
-            let options = options.replace("COMMIT", commit.unwrap_or("COMMIT"));
-            format!("{mission} {options}")
+        "claim" if contract.is_some_and(|it| repair(facts, it).is_some()) => {
+            repair(facts, contract?)?
         }
+        "claim" => format!(
+            "{mission} {}",
+            contract.map_or(String::new(), |it| claim_options(facts, it))
+        )
+        .trim_end()
+        .to_owned(),
+        "verify" => format!(
+            "{mission} {}",
+            contract.map_or(String::new(), runner_options)
+        )
+        .trim_end()
+        .to_owned(),
         "judge" => format!("redlatch mission answer {id}"),
         "resolve" => {
             let branch = facts.state.branches.keys().next()?;
@@ -221,23 +244,45 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>) -> O
 }
 
 /// What the agent must name to claim that the contract is fulfilled.
-fn claim_options(contract: &ContractV1) -> &'static str {
-    match contract.method {
-        ProofMethod::Command => "--commit COMMIT",
-        ProofMethod::Judgement => "--note TEXT",
-        _ if contract.expected.as_str() == "absent" => "--absent",
-        _ => "",
+fn claim_options(facts: &MissionFacts, contract: &ContractV1) -> String {
+    let state = &facts.state;
+    let is_last = !state.has_open_landing_step() && current_branch(facts).is_none();
+    match (contract.method, state.delivery.landed.get(&contract.place)) {
+        (ProofMethod::Command, Some(landed)) if is_last => {
+            format!("--commit {}", hex::encode(&landed.0))
+        }
+        (ProofMethod::Command, _) => "--commit HEAD".to_owned(),
+        (ProofMethod::Judgement, _) => "--note TEXT".to_owned(),
+        _ if contract.expected.as_str() == "absent" => "--absent".to_owned(),
+        _ => String::new(),
     }
 }
 
-/// What a runner must name to verify the contract. The person who starts the runner decides which host or folder it is.
-fn runner_options(contract: &ContractV1) -> &'static str {
+/// The command that repairs a commit which has landed, and on which a step has failed. No later step lands anything.
+fn repair(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
+    let state = &facts.state;
+    let is_last = !state.has_open_landing_step() && current_branch(facts).is_none();
+    let landed = hex::encode(&state.delivery.landed.get(&contract.place)?.0);
+    let has_failed =
+        state.path.last()?.failure.is_some() && facts.claimed_commit(contract)? == landed;
+    let mut steps = facts.brief.steps.iter();
+    let step = steps.rfind(|it| it.method == ProofMethod::Landing && it.place == contract.place)?;
+    (is_last && has_failed).then(|| {
+        format!(
+            "redlatch mission branch {} --cause repair --land {}",
+            facts.number.id(),
+            step.target
+        )
+    })
+}
+
+/// What a runner must name to verify the contract, unless its configuration has it.
+fn runner_options(contract: &ContractV1) -> String {
     let target = contract.target.as_str();
-    match contract.method {
-        ProofMethod::Command => "--repo URL --commit COMMIT",
-        _ if url_host(target).is_some() => "--host HOST",
-        _ if target.starts_with("refs/") => "--repo URL",
-        _ => "--folder FOLDER",
+    match (contract.method, url_host(target)) {
+        (ProofMethod::Command, _) => String::new(),
+        (_, Some(host)) => format!("--host {host}"),
+        _ => String::new(),
     }
 }
 
@@ -442,8 +487,9 @@ fn author(event: &MissionEventV1, rules: &InForce) -> String {
             key.map_or_else(|| format!("key {id}"), |it| it.subject_id.to_string())
         }
         (MissionBasis::Reading(reading), _) => {
-            let (RunnerEvidence::Receipt(signed) | RunnerEvidence::Readback(signed)) =
-                &reading.evidence;
+            let (RunnerEvidence::Receipt(signed)
+            | RunnerEvidence::Readback(signed)
+            | RunnerEvidence::Failure(signed)) = &reading.evidence;
             let key = signed.key;
             let runner = rules.subjects.iter().find(|it| it.public_key == key);
             runner.map_or_else(|| format!("key {key}"), |it| it.subject_id.to_string())
@@ -457,6 +503,9 @@ fn event(event: &MissionEventV1, rules: &InForce) -> MissionEvent {
         (MissionBasis::Reading(reading), _) => seen(reading).unwrap_or_default(),
         (_, MissionChange::Landed(intent) | MissionChange::ProofVoided(intent)) => {
             format!("intent {intent}")
+        }
+        (_, MissionChange::Repeated(step, _)) => {
+            format!("step {} must pass on the landed commit", step + 1)
         }
         _ => act(event).map_or_else(String::new, |act| note(&act)),
     };
@@ -502,6 +551,7 @@ fn note(act: &MissionActV1) -> String {
         MissionActV1::Branch(branch) => branch.contract.claim.to_string(),
         MissionActV1::Spend(amount, what) => format!("{amount}: {what}"),
         MissionActV1::Assign(agent) => agent.to_string(),
+        MissionActV1::GiveUp(reason) => reason.to_string(),
         MissionActV1::Complete(notes) => {
             let notes: Vec<&str> = notes.iter().map(|it| it.as_str()).collect();
             notes.join("; ")
@@ -596,11 +646,11 @@ mod tests {
             })
         };
         let command = options(ProofMethod::Command, "make test");
-        assert_eq!(command, "--repo URL --commit COMMIT");
+        assert_eq!(command, "");
         for (target, expected) in [
             ("https://example.org/version", "--host HOST"),
-            ("refs/heads/main", "--repo URL"),
-            ("docs/a.md", "--folder FOLDER"),
+            ("refs/heads/main", ""),
+            ("docs/a.md", ""),
         ] {
             assert_eq!(options(ProofMethod::Readback, target), expected, "{target}");
         }
@@ -609,20 +659,27 @@ mod tests {
     #[test]
     fn names_the_option_that_a_claim_needs() {
         let option = |method, target, expected| {
-            claim_options(&ContractV1 {
-                phase: StepPhase::Work,
-                claim: Text::lossy("it is released"),
-                method,
-                place: "demo".parse().expect("a name"),
-                target: Text::lossy(target),
-                expected: Text::lossy(expected),
-                verifiers: Vec::new(),
-            })
+            claim_options(
+                &mission(true),
+                &ContractV1 {
+                    phase: StepPhase::Work,
+                    claim: Text::lossy("it is released"),
+                    method,
+                    place: "demo".parse().expect("a name"),
+                    target: Text::lossy(target),
+                    expected: Text::lossy(expected),
+                    verifiers: Vec::new(),
+                },
+            )
         };
         let read = ProofMethod::Readback;
         assert_eq!(option(read, "token", "absent"), "--absent");
         assert_eq!(option(read, "refs/heads/main", "1a"), "");
         assert_eq!(option(read, "docs/a.md", "2.0"), "");
+        assert_eq!(
+            option(ProofMethod::Command, "make test", ""),
+            "--commit HEAD"
+        );
         assert_eq!(option(ProofMethod::Judgement, "a", "yes"), "--note TEXT");
     }
 }

@@ -10,23 +10,27 @@ use std::path::PathBuf;
 use redlatch_link::world;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ContractV1, MissionReadingV1, ProofMethod, ReadbackV1, RunnerEvidence, Text,
+    ContractV1, GateReceiptV1, MissionReadingV1, ProofMethod, ReadbackV1, RunnerEvidence, Text,
 };
-use redlatch_types::{Digest, Envelope, MissionNumber, Name, Refusal};
+use redlatch_types::{Bytes, Digest, Envelope, MissionNumber, Name, Record, Refusal};
 
-use super::facts::{MissionFacts, claimed_commit, fetch_head};
+use super::facts::{MissionFacts, fetch_head};
 use super::question::current_branch;
 use super::target::{self, Seen, Sources};
 use super::{candidate, changed, hints, submit_once};
 use crate::answer::MissionChanged;
-use crate::attest::{self, Attest, DedicatedProcess, source};
+use crate::attest::isolated::Workspace;
+use crate::attest::{self, Attest, Cache, DedicatedProcess, Sandbox, source};
 use crate::client::{Client, Signer};
 use crate::escape;
 use crate::failure::{Failure, refused, usage};
 use crate::progress::{Progress, Reporter};
 
+/// Ends the text of a failure that the journal has recorded.
+const RECORDED: &str = ". The journal has recorded the failure";
+
 /// Which claim to verify, and what the runner may use for it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Verify {
     /// The mission.
     pub mission: MissionNumber,
@@ -66,38 +70,253 @@ impl Client {
         let client = &self.for_call().await?;
         verify(client, request).await
     }
+
+    /// Verifies the current claim of a mission as a runner service. A command runs in the sandbox for at most `time_limit`
+    /// seconds, and only if persons have confirmed it or `allowed` lists it. Returns whether the claim holds.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal has no result, for example because this runner may not verify the claim.
+    pub async fn serve_mission(
+        &self,
+        mission: MissionNumber,
+        sandbox: &dyn Sandbox,
+        allowed: &[String],
+        time_limit: u64,
+    ) -> Result<bool, Failure> {
+        let client = &self.for_call().await?;
+        let (signer, _) = client.signer().await?;
+        let facts = MissionFacts::fetch(client, mission).await?;
+        let (contract, claimed) = to_verify(&facts, facts.proven_contract(client).await?, &signer)?;
+        let arguments = &Verify {
+            mission,
+            time_limit,
+            ..Verify::default()
+        };
+        let claim = Verification {
+            client,
+            arguments,
+            signer,
+            facts,
+            contract,
+            claimed,
+        };
+        let found = match claim.contract.method {
+            ProofMethod::Command => claim.check_isolated(sandbox, allowed).await?,
+            _ => claim.read().await?,
+        };
+        match claim.record(found).await {
+            Err(failure) if failure.text.ends_with(RECORDED) => Ok(false),
+            recorded => recorded.map(|_| true),
+        }
+    }
 }
 
 async fn verify(client: &Client, arguments: &Verify) -> Result<MissionChanged, Failure> {
-    let mission = arguments.mission;
     let signer = client.signer_by_genesis().await?;
-    let facts = MissionFacts::fetch(client, mission).await?;
+    let facts = MissionFacts::fetch(client, arguments.mission).await?;
     let contract = facts.proven_contract(client).await?;
     let (contract, claimed) = to_verify(&facts, contract, &signer)?;
-    let evidence = if contract.method == ProofMethod::Command {
-        let receipt = check_command(arguments, &facts, &contract, claimed, client, &signer);
-        RunnerEvidence::Receipt(receipt.await?)
-    } else {
-        let seen = target::read(&contract, &sources(arguments, client)).await?;
-        let record = readback(&facts, &contract, claimed, &seen)?;
-        client.report(Progress::Read(seen.source, record.result.to_string()));
-        RunnerEvidence::Readback(signer.seal(client.rosters().scope(), &record))
-    };
-    // A command may have run for long.
-    client.restart_deadline();
-    let head = match &evidence {
-        // A receipt is about a commit. So it still counts if the agent has recorded something else meanwhile.
-        RunnerEvidence::Receipt(_) => fetch_head(client, mission).await?,
-        RunnerEvidence::Readback(_) => facts.state.head,
-    };
-    let command = RawCommand::VerifyMission(Box::new(MissionReadingV1 {
-        mission,
-        head,
+    let claim = Verification {
+        client,
+        arguments,
+        signer,
+        facts,
         contract,
-        evidence,
-    }));
-    let head = submit_once(client, &command, mission, head).await?;
-    Ok(changed(mission, head, "proven", None))
+        claimed,
+    };
+    let found = match claim.contract.method {
+        ProofMethod::Command => claim.check_command().await?,
+        _ => claim.read().await?,
+    };
+    claim.record(found).await
+}
+
+/// One claim that a runner verifies.
+struct Verification<'a> {
+    client: &'a Client,
+    arguments: &'a Verify,
+    signer: Signer,
+    facts: MissionFacts,
+    contract: ContractV1,
+    claimed: Digest,
+}
+
+/// What a runner has found.
+enum Found {
+    Proof(RunnerEvidence),
+    /// The receipt that says why the claim does not hold, and the same for the caller.
+    Failure(Box<GateReceiptV1>, Failure),
+}
+
+impl Verification<'_> {
+    /// Records what was found. A failure is recorded too, if the journal's feature level allows that.
+    async fn record(&self, found: Found) -> Result<MissionChanged, Failure> {
+        let (client, mission) = (self.client, self.arguments.mission);
+        // A command may have run for long.
+        client.restart_deadline();
+        let (evidence, failure) = match found {
+            Found::Proof(evidence) => (evidence, None),
+            Found::Failure(receipt, failure) => {
+                (RunnerEvidence::Failure(self.seal(&*receipt)), Some(failure))
+            }
+        };
+        let submitted = async {
+            let head = match &evidence {
+                RunnerEvidence::Readback(_) => self.facts.state.head,
+                // A receipt is about a commit. So it still counts if the agent has recorded something else meanwhile.
+                _ => fetch_head(client, mission).await?,
+            };
+            let reading = MissionReadingV1 {
+                mission,
+                head,
+                contract: self.contract.clone(),
+                evidence,
+            };
+            submit_once(
+                client,
+                &RawCommand::VerifyMission(Box::new(reading)),
+                mission,
+                head,
+            )
+            .await
+        };
+        match (submitted.await, failure) {
+            (head, None) => Ok(changed(mission, head?, "proven", None)),
+            (Ok(_), Some(failure)) => Err(Failure {
+                text: failure.text + RECORDED,
+                ..failure
+            }),
+            (Err(_), Some(failure)) => Err(Failure {
+                text: failure.text + ". Nothing was sent",
+                ..failure
+            }),
+        }
+    }
+
+    fn seal(&self, record: &impl Record) -> Envelope {
+        self.signer.seal(self.client.rosters().scope(), record)
+    }
+
+    /// The run that the contract asks for. An agent chose the command, so no policy may require a check of its name.
+    fn attest(&self, repo: &str, commit: &str) -> Result<Attest, Failure> {
+        let (arguments, contract) = (self.arguments, &self.contract);
+        let reference = self.facts.state.receipt_reference(self.facts.number);
+        Ok(Attest {
+            pass_env: arguments.pass_env.clone(),
+            evidence_refs: vec![reference.ok_or_else(|| refused(Refusal::WrongState))?],
+            ..Attest::of(
+                gate_id(arguments.mission)?,
+                &contract.place,
+                repo,
+                commit,
+                &contract.target,
+                arguments.time_limit,
+            )
+        })
+    }
+
+    fn refuted(&self, failure: Failure) -> Result<Found, Failure> {
+        let reason = failure.text.splitn(3, ": ").last().unwrap_or_default();
+        let receipt = self.attest("", "")?.refutation(self.claimed, reason);
+        Ok(Found::Failure(Box::new(receipt), failure))
+    }
+
+    /// What the mission has landed last in the contract's repository.
+    fn landed(&self) -> Option<&Bytes> {
+        self.facts.state.delivery.landed.get(&self.contract.place)
+    }
+
+    async fn read(&self) -> Result<Found, Failure> {
+        let seen = target::read(&self.contract, &sources(self.arguments, self.client)).await?;
+        let record = match readback(&self.facts, &self.contract, self.claimed, &seen) {
+            Ok(record) => record,
+            Err(failure) => return self.refuted(failure),
+        };
+        self.client
+            .report(Progress::Read(seen.source, record.result.to_string()));
+        Ok(Found::Proof(RunnerEvidence::Readback(self.seal(&record))))
+    }
+
+    /// Runs the contract's command on the claimed commit, with the rights of the caller.
+    async fn check_command(&self) -> Result<Found, Failure> {
+        let (client, arguments, facts, contract) =
+            (self.client, self.arguments, &self.facts, &self.contract);
+        let configured = client.config().address_of(contract.place.as_str());
+        let repo = arguments.repo.as_deref().or(configured).unwrap_or(".");
+        let commit = commit(
+            arguments,
+            facts,
+            contract,
+            self.claimed,
+            repo,
+            client.reporter(),
+        )?;
+        let default_log = || PathBuf::from(format!("mission-{}.log", arguments.mission.id()));
+        let log = arguments.log.clone().unwrap_or_else(default_log);
+        if !facts.summary.has_slot || current_branch(facts).is_some() {
+            let command = escape::value(contract.target.as_str());
+            client.reporter().notice(format!(
+                "no person has confirmed the command of {}: {command}",
+                contract.place
+            ));
+        }
+        let (attest, reporter) = (self.attest(repo, &commit)?, client.reporter());
+        let destination = attest::destination(&log, reporter)?;
+        let command = contract.target.clone();
+        let checked = attest::check(
+            &attest,
+            command,
+            self.landed(),
+            &self.signer,
+            &destination,
+            reporter,
+        )
+        .await?;
+        Ok(match checked.passed(&log) {
+            Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&checked.receipt))),
+            Err(failure) => Found::Failure(Box::new(checked.receipt), failure),
+        })
+    }
+
+    /// Runs the contract's command in a sandbox, on the claimed commit of the configured repository.
+    async fn check_isolated(
+        &self,
+        sandbox: &dyn Sandbox,
+        allowed: &[String],
+    ) -> Result<Found, Failure> {
+        let (client, contract, place) = (self.client, &self.contract, &self.contract.place);
+        if !allowed.iter().any(|it| it == contract.target.as_str())
+            && !self.facts.is_confirmed(client).await?
+        {
+            let command = escape::value(contract.target.as_str());
+            return Err(
+                usage(&format!("no person has confirmed the command {command}"))
+                    .hint("to run it, add it to `allowed_commands`"),
+            );
+        }
+        let repo = client.config().address_of(place.as_str()).ok_or_else(|| {
+            usage(&format!(
+                "this runner does not know where the repository {place} is"
+            ))
+            .hint(format!("set `repositories.{place}` to its path or URL"))
+        })?;
+        let Some(commit) = self.facts.claimed_commit(contract) else {
+            return self.refuted(usage("the claim does not name its commit"));
+        };
+        let attest = self.attest(repo, &commit)?;
+        let workspace = Workspace::fetch(sandbox, &attest)?;
+        let (mut receipt, log) = workspace.run(self.landed(), None, Cache::None).await?;
+        workspace.push_log(&log, (&self.signer, client.rosters().scope()))?;
+        let found = &mut receipt.verdict_and_findings;
+        found.findings.push(Text::lossy(&format!(
+            "redlatch check log {}",
+            found.log_digest
+        )));
+        Ok(match receipt.check(&self.claimed) {
+            Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&receipt))),
+            Err(reason) => Found::Failure(Box::new(receipt), usage(&reason.to_string())),
+        })
+    }
 }
 
 /// The current contract and the claimed value. Refuses now what the journal would refuse after the runner's work.
@@ -143,8 +362,8 @@ fn commit(
     repo: &str,
     reporter: &Reporter,
 ) -> Result<String, Failure> {
-    let claim = facts.claim();
-    let noted = claim.as_ref().and_then(|it| claimed_commit(it, contract));
+    let noted = facts.claimed_commit(contract);
+    let noted = noted.as_deref();
     let named = arguments.commit.as_deref().or(noted);
     let named = named.ok_or_else(|| usage("name the claimed commit with --commit"))?;
     let commit = source::commit(named, repo, reporter)?.0.to_string();
@@ -163,54 +382,6 @@ fn commit(
     )
 }
 
-/// Runs the contract's command on the claimed commit. Returns the signed gate receipt.
-async fn check_command(
-    arguments: &Verify,
-    facts: &MissionFacts,
-    contract: &ContractV1,
-    claimed: Digest,
-    client: &Client,
-    signer: &Signer,
-) -> Result<Envelope, Failure> {
-    let configured = client
-        .mission_sources()
-        .repositories
-        .get(contract.place.as_str());
-    let repo = arguments.repo.as_ref().or(configured.map(|it| &it.0));
-    let repo = repo.map_or(".", String::as_str);
-    let commit = commit(arguments, facts, contract, claimed, repo, client.reporter())?;
-    let log = match &arguments.log {
-        Some(log) => log.clone(),
-        None => PathBuf::from(format!("mission-{}.log", arguments.mission.id())),
-    };
-    let (pass_env, time_limit) = (&arguments.pass_env, arguments.time_limit);
-    if !facts.summary.has_slot || current_branch(facts).is_some() {
-        let command = escape::value(contract.target.as_str());
-        client.reporter().notice(format!(
-            "no person has confirmed the command of {}: {command}",
-            contract.place
-        ));
-    }
-    let reference = facts.state.receipt_reference(facts.number);
-    let attest = Attest::of_contract(
-        contract,
-        reference.ok_or_else(|| refused(Refusal::WrongState))?,
-        gate_id(arguments.mission)?,
-        repo,
-        &commit,
-        pass_env,
-        time_limit,
-    );
-    let destination = attest::destination(&log, client.reporter())?;
-    let command = contract.target.clone();
-    let checked = attest::check(&attest, command, signer, &destination, client.reporter()).await?;
-    checked.passed(&log).map_err(|failure| Failure {
-        text: failure.text + ". Nothing was sent",
-        ..failure
-    })?;
-    Ok(signer.seal(client.rosters().scope(), &checked.receipt))
-}
-
 /// The name of the check in a mission's receipts. Policies accept a receipt by this name alone, and an agent chose the
 /// command. So the name must not be that of a check which a policy requires, or of a repository.
 fn gate_id(mission: MissionNumber) -> Result<Name, Failure> {
@@ -221,6 +392,12 @@ fn gate_id(mission: MissionNumber) -> Result<Name, Failure> {
 /// What the runner's configuration and its options allow.
 fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
     let mut allowed = client.mission_sources().clone();
+    for (name, address) in &client.config().repositories {
+        allowed
+            .repositories
+            .entry(name.clone())
+            .or_insert(address.clone());
+    }
     allowed.hosts.extend_from_slice(&arguments.hosts);
     allowed.public.extend_from_slice(&arguments.public);
     allowed.folder = arguments.folder.clone().unwrap_or(allowed.folder);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use redlatch_types::records::{ActionClass, Mode, ResolvePayload, ResourceScope, RiskClass, Tier};
 use redlatch_types::{Bytes, GrantId, HumanKeyId, Name, SubjectId};
 
+use super::check::Check;
 use super::grants::{Renewal, Restoration};
 use super::parse;
 use super::subject::Subject;
@@ -50,6 +51,8 @@ pub enum Change {
     RevokeKey(HumanKeyId),
     /// Replace the constitution with this file, an edited answer of [`Client::constitution`](crate::Client::constitution).
     Constitution(PathBuf),
+    /// Add a named check to the constitution, or replace the one of its name. Without a command, remove it.
+    Check(Check),
     /// Reopen what a stop or an act of the root has frozen.
     Reset {
         /// What went wrong, and how it was repaired.
@@ -124,6 +127,7 @@ impl Change {
     pub(super) fn later_feature(&self) -> Option<&'static str> {
         match self {
             Change::RenewGrant(_) => Some("a renewal"),
+            Change::Check(_) => Some("a named check"),
             Change::RestoreGrants(_) => Some("a restoration"),
             Change::ScopeSubject(..) => Some("a change of scopes without a new key"),
             Change::PromoteGrant(it) => it.daily_budget.map(|_| "a daily budget"),
@@ -147,6 +151,7 @@ impl Change {
             Change::DemoteGrant(grant, tier) => of("propose grant demote")
                 .text("grant", grant)
                 .text("tier", tier),
+            Change::Check(it) => it.content(),
             Change::RenewGrant(it) => it.content(),
             Change::RestoreGrants(it) => it.content(),
             Change::ScopeSubject(subject, scopes) => of("propose subject scopes")

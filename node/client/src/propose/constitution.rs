@@ -15,6 +15,7 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, Name, PublicKey};
 use serde::{Deserialize, Serialize};
 
+use super::check::Check;
 use super::parse;
 use crate::client::Client;
 use crate::failure::Failure;
@@ -42,6 +43,8 @@ struct Edited {
     relying_parties: Vec<RelyingParty>,
     #[serde(default)]
     policy_clauses: Vec<Clause>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    checks: Vec<Check>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,6 +149,7 @@ impl Edited {
                 .map(RelyingParty::of)
                 .collect(),
             mission_refs: scopes_of(&constitution.mission_refs),
+            checks: constitution.checks.iter().map(Check::of).collect(),
         }
     }
 
@@ -171,6 +175,11 @@ impl Edited {
         next.relying_parties = relying_parties.collect::<Result<_, _>>()?;
         let mission_refs = self.mission_refs.iter().map(|it| parse::scope(it));
         next.mission_refs = mission_refs.collect::<Result<_, _>>()?;
+        next.checks = self
+            .checks
+            .iter()
+            .map(Check::record)
+            .collect::<Result<_, _>>()?;
         Ok(next)
     }
 }

@@ -188,6 +188,9 @@ pub(crate) mod tests {
             effect_deadline_ms: 1,
             ingress: Ingress::Cli,
             effects: vec![],
+            base_optional: None,
+            redefined_checks: Vec::new(),
+            waived_checks: Vec::new(),
         }
     }
 

@@ -124,6 +124,18 @@ impl HttpService {
         read_whole(self.post(&[], body).await?, check).await
     }
 
+    /// Posts JSON with additional headers, and reads the whole answer, whatever its status is.
+    ///
+    /// # Errors
+    /// [`HttpError`].
+    pub async fn exchange(
+        &self,
+        headers: &[(&'static str, String)],
+        body: Vec<u8>,
+    ) -> Result<Response<Vec<u8>>, HttpError> {
+        read_whole(self.post(headers, body).await?, |_| Ok(())).await
+    }
+
     /// Posts JSON with additional headers. Returns the status of the answer, and does not read its body.
     ///
     /// # Errors

@@ -105,6 +105,12 @@ pub enum Accepted {
     /// This roster is in force.
     #[n(30)]
     RosterAdvanced(#[n(0)] RosterEpoch),
+    /// The runners have the job with this id.
+    #[n(31)]
+    CheckRequested(#[n(0)] Digest),
+    /// The job with this id has its result.
+    #[n(32)]
+    CheckReported(#[n(0)] Digest),
 }
 
 /// The reply to a command: its outcome, or why nothing happened.

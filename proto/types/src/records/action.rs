@@ -468,8 +468,13 @@ impl ActionPayload {
 impl LandPayload {
     /// Digest of the repository's name and the candidate commit.
     pub fn candidate_digest(&self) -> Digest {
-        Digest::of(&(&self.resource.repository, &self.new).to_canonical_pair())
+        candidate_digest(&self.resource.repository, &self.new)
     }
+}
+
+/// Digest of a repository's name and the full object id of a commit. It does not depend on a branch.
+pub fn candidate_digest(repository: &Name, commit: &Bytes) -> Digest {
+    Digest::of(&(repository, commit).to_canonical_pair())
 }
 
 /// Encodes a pair of borrowed values canonically, without a copy of them.

@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActorKind, Ingress, Text};
+use super::check::BaseV1;
 use crate::bytes::Digest;
 use crate::ids::{CapabilityId, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
 
@@ -165,6 +166,13 @@ pub struct ProposalV1 {
     /// `true` if persons are to decide a landing that no grant reaches.
     #[n(15)]
     pub asks_persons_optional: Option<bool>,
+    /// Where the new branch of a landing begins.
+    #[n(16)]
+    pub base_optional: Option<BaseV1>,
+    /// The named checks without which persons are to decide a landing, ascending. Not encoded if empty.
+    #[n(17)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub waived_checks: Vec<Name>,
 }
 
 /// The proposer withdraws an intent or transaction that is not committed yet.

@@ -6,6 +6,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::{Text, words};
+use super::check::CheckedV1;
 use crate::bytes::{Bytes, Digest};
 use crate::ids::Name;
 
@@ -91,6 +92,9 @@ pub struct GateReceiptV1 {
     /// them stands for this contract.
     #[n(11)]
     pub evidence_refs: Vec<Digest>,
+    /// Present if the command is that of a named check.
+    #[n(12)]
+    pub check_optional: Option<CheckedV1>,
 }
 
 /// Why a gate receipt is not evidence for a candidate.
@@ -189,6 +193,7 @@ mod tests {
             artifact_digests: vec![],
             generated_at_clock: 20,
             evidence_refs: vec![],
+            check_optional: None,
         }
     }
 

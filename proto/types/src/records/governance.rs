@@ -5,7 +5,10 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
+use super::action::ActionPayload;
+use super::action::GitRef;
 use super::base::{ActionClass, Mode, RiskClass, Text, Tier, words};
+use super::check::CheckV1;
 use super::clause::PolicyClauseV1;
 use super::human::{AttestationClass, HumanKeyV1};
 use super::root::RootActV1;
@@ -147,6 +150,11 @@ pub struct ConstitutionV1 {
     #[n(17)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub mission_refs: Vec<ResourceScope>,
+    /// The checks that landings must pass. Not encoded if empty, so that the bytes are those that
+    /// builds below [`crate::limits::CHECK_LEVEL`] read and write.
+    #[n(18)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub checks: Vec<CheckV1>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one
@@ -163,6 +171,16 @@ pub struct RelyingPartyV1 {
 }
 
 impl ConstitutionV1 {
+    /// Whether an action changes the checks. Persons decide it in every mode.
+    pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
+        matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.checks != self.checks)
+    }
+
+    /// The checks that a landing on this ref must pass.
+    pub fn checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckV1> {
+        self.checks.iter().filter(|it| it.covers(branch))
+    }
+
     /// Digest of the clauses in force.
     pub fn policy_digest(&self) -> Digest {
         Digest::of(&self.policy_clauses.to_canonical())

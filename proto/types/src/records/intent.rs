@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActionClass, AuthorityVariant, Effect, Ingress, Mode, RiskClass, Tier};
+use super::check::BaseV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{
@@ -164,6 +165,17 @@ pub struct SovereignActionIntentV1 {
     /// All effects of the action, as the registry classified them.
     #[n(45)]
     pub effects: Vec<Effect>,
+    /// Where the new branch of a landing begins.
+    #[n(46)]
+    pub base_optional: Option<BaseV1>,
+    /// The named checks that the proposer has waived, ascending. Not encoded if empty.
+    #[n(47)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub waived_checks: Vec<Name>,
+    /// The named checks whose defining paths the landing changes. Not encoded if empty.
+    #[n(48)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub redefined_checks: Vec<Name>,
 }
 
 impl SovereignActionIntentV1 {

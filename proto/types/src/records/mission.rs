@@ -441,6 +441,9 @@ pub enum MissionActV1 {
     /// count in the order of their ends.
     #[n(11)]
     Record(#[n(0)] u64),
+    /// End the mission as failed, and say why.
+    #[n(12)]
+    GiveUp(#[n(0)] Text),
 }
 
 /// A runner's statement about the target of a contract. Signed by the runner.
@@ -485,6 +488,9 @@ pub enum RunnerEvidence {
     /// A readback.
     #[n(2)]
     Readback(#[n(0)] Envelope),
+    /// A gate receipt that says why the claim does not hold.
+    #[n(3)]
+    Failure(#[n(0)] Envelope),
 }
 
 /// A runner's evidence, with the contract that it is about.

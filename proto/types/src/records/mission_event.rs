@@ -213,6 +213,13 @@ pub enum MissionChange {
     /// new attempt starts.
     #[n(18)]
     Declined(#[n(0)] SubjectId),
+    /// The evidence with this digest shows that the claim does not hold.
+    #[n(19)]
+    Failed(#[n(0)] Digest),
+    /// The command of the step with this index must pass again, on the candidate with this digest:
+    /// the commit that the mission has landed last.
+    #[n(20)]
+    Repeated(#[n(0)] u64, #[n(1)] Digest),
 }
 
 impl MissionChange {
@@ -237,6 +244,8 @@ impl MissionChange {
             MissionChange::Assigned(..) => "assigned",
             MissionChange::Closed(..) => "closed",
             MissionChange::Declined(..) => "declined",
+            MissionChange::Failed(..) => "failed",
+            MissionChange::Repeated(..) => "repeated",
         }
     }
 
@@ -259,6 +268,8 @@ impl MissionChange {
             | MissionChange::ProofVoided(..)
             | MissionChange::Spent(..)
             | MissionChange::Assigned(..)
+            | MissionChange::Failed(..)
+            | MissionChange::Repeated(..)
             | MissionChange::Declined(..) => false,
         }
     }

@@ -283,6 +283,11 @@ structs! {
     AdmissionV1 { tls_key, expires_at, enrolment, address, peer_address }
     JoiningV1 { replaces_optional }
     RepositoryV1 { name, url }
+    CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths }
+    BaseV1 { reference, head }
+    CheckRequestV1 { land, base_optional, definition_digest }
+    CheckJobV1 { request, check, url_optional }
+    CheckedV1 { definition_digest, base_commit, is_redefined, request_id }
     AdmitPayload { subject, human_keys, grant_optional }
     RepositoryPayload { repository, gate, subjects }
     RenewalPayload {
@@ -345,7 +350,7 @@ structs! {
         delegation_grant_digest_optional, promotion_target_subject_id_optional,
         expected_store_version, expected_boundary_version, expected_contract_version, evidence,
         rollback, expires_at, effect_deadline_ms, mission_id_optional, ingress,
-        asks_persons_optional
+        asks_persons_optional, base_optional, waived_checks
     }
     WithdrawalV1 { intent_digest, reason }
     AgentQuorumDecisionV1 {
@@ -378,7 +383,7 @@ structs! {
     GateReceiptV1 {
         gate_id, spec_version, harness_fixture_digest, environment_digest, command,
         verdict_and_findings, provider_key_version, receipt_id, release_candidate_digest,
-        artifact_digests, generated_at_clock, evidence_refs
+        artifact_digests, generated_at_clock, evidence_refs, check_optional
     }
     CandidatePushV1 { repository, object }
     ClientIdentityV1 {
@@ -403,7 +408,7 @@ structs! {
         allowed_autonomy_modes, objectives_non_goals, budgets_risk_actions_digest,
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
-        webauthn_origins, relying_parties, mission_refs
+        webauthn_origins, relying_parties, mission_refs, checks
     }
     RelyingPartyV1 { rp_id, origins }
     IndependenceSpecV1 {
@@ -460,7 +465,8 @@ structs! {
         expected_contract_version, organism_repo_brain_digest,
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
-        idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects
+        idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
+        base_optional, waived_checks, redefined_checks
     }
     SentinelRedOutboxV1 {
         outbox_epoch, previous_outbox_root_digest, red_verdict, source_intent_digest_optional,
@@ -623,20 +629,21 @@ enums! {
         EffectResolved(_, _, _), NodeRejoined(_, _), StopPathProven(_, _, _, _), RollbackOrdered(_),
         BootCounted(_, _), ApprovalRecorded(_, _, _),
         DeclineRecorded(_, _, _), Declined(_, _, _), Mission(_), MissionsRecorded(_, _),
-        Voided(_, _), RepositoryAdded(_),
+        Voided(_, _), RepositoryAdded(_), CheckRequested(_, _), CheckReported(_, _, _),
     }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {
         New(_), Ready(_), Claim(_), Branch(_), Enter(_), Park(_), Spend(_, _), Assign(_),
-        Complete(_), Cancel, Record(_),
+        Complete(_), Cancel, Record(_), GiveUp(_),
     }
-    RunnerEvidence { Receipt(_), Readback(_), }
+    RunnerEvidence { Receipt(_), Readback(_), Failure(_), }
     MissionDecision { Confirm, Approve, Unblock(_), Close(_), Decline, }
     MissionBasis { Journal, Command(_), Reading(_), Answer(_), }
     MissionChange {
         Drafted(_), Readied(_, _), Confirmed(_, _), Opened, Claimed(_, _), Proven(_), Landed(_),
         Advanced(_), BranchOpened(_, _), BranchJoined(_), BranchEntered(_, _), BranchParked(_),
         BranchUnblocked(_), ProofVoided(_), Spent(_), Assigned(_), Closed(_), Declined(_),
+        Failed(_), Repeated(_, _),
     }
     Accepted {
         Bootstrapped, Ticked(_, _), QuorumKeyActivated(_), Frozen(_), Authorized(_), Prepared(_),
@@ -645,7 +652,7 @@ enums! {
         OutboxAcknowledged(_), Checkpointed, ChallengeIssued(_), Activated(_, _), RootActed(_),
         FeatureLevelRaised(_), Rejoined(_), StopPathProven(_), BootCounted(_),
         ApprovalRecorded(_), DeclineRecorded(_), Mission(_, _), MissionsRecorded(_),
-        RosterAdvanced(_),
+        RosterAdvanced(_), CheckRequested(_), CheckReported(_),
     }
     Reply { Accepted(_), Refused(_), }
     RawCommand {
@@ -655,7 +662,8 @@ enums! {
         AcknowledgeOutbox(_), Checkpoint, OpenChallenge(_, _), AuthorizeHuman(_),
         AuthorizePolicy(_), Activate(_), RootAct(_), RaiseFeatureLevel(_), Rejoin(_),
         ProveStopPath(_, _), CountBoot(_), RecordApproval(_), RecordDecline(_),
-        Mission(_, _), VerifyMission(_), AnswerMission(_), AdvanceRoster(_),
+        Mission(_, _), VerifyMission(_), AnswerMission(_), AdvanceRoster(_), RequestCheck(_, _),
+        ReportCheck(_),
     }
 }
 

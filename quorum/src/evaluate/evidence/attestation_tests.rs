@@ -68,7 +68,7 @@ fn classified(required: &[Requirement], bytes: &[u8]) -> Result<String, String> 
     match classify(required, bytes, &commit()) {
         Ok(EvidenceKind::Attestation(kind, _)) => Ok(kind.to_owned()),
         Ok(EvidenceKind::NotCounted(text)) => Err(format!("nothing: {text}")),
-        Ok(EvidenceKind::Receipt(text)) => panic!("no receipt: {text}"),
+        Ok(EvidenceKind::Receipt(text, _)) => panic!("no receipt: {text}"),
         Err(text) => Err(format!("against: {text}")),
     }
 }

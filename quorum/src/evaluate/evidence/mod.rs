@@ -5,11 +5,12 @@
 //!                                           ─▶ in-toto attestation ─▶ of a required type?
 //! ```
 //!
-//! A candidate needs a minimum number of gate receipts, and one attestation of each required type. A failure that a
-//! configured key has signed rejects. Evidence that is missing, unreadable or altered rejects too. Statements by other
+//! A candidate needs a minimum number of gate receipts, one for each named check, and one attestation of each
+//! required type. A failure that a configured key has signed rejects. Evidence that is missing, unreadable or altered rejects too. Statements by other
 //! keys are ignored.
 
 mod attestations;
+mod checks;
 mod receipts;
 mod settings;
 
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use redlatch_link::attestation;
 use redlatch_types::records::ActionClass;
+use redlatch_types::records::GateReceiptV1;
 use redlatch_types::{Name, OrganismId, PublicKey, Scope};
 
 use super::git::{LandingRefs, ObjectId, Quarantine};
@@ -38,10 +40,10 @@ pub struct EvidenceEvaluator {
     attestations: Vec<Requirement>,
 }
 
-/// What a valid file proves, with a sentence for the finding.
+/// What a valid file proves.
 enum EvidenceKind<'a> {
-    /// A passed gate receipt.
-    Receipt(String),
+    /// A passed gate receipt, and its signer.
+    Receipt(PublicKey, Box<GateReceiptV1>),
     /// An attestation of a required type.
     Attestation(&'a str, String),
     /// Nothing. The file is ignored.
@@ -63,6 +65,7 @@ impl EvidenceEvaluator {
             receipts: Receipts {
                 runners,
                 admitted_runners: false,
+                constitution_runners: false,
                 min: receipts_min,
             },
             attestations,
@@ -90,7 +93,8 @@ impl EvidenceEvaluator {
             organism_id: self.organism,
             organism_epoch: case.intent().expected_store_epoch,
         };
-        let (mut report, mut passed, mut attested) = (Report::default(), 0, BTreeSet::new());
+        let (mut report, mut passed, mut attested) =
+            (Report::default(), Vec::new(), BTreeSet::new());
         for digest in digests {
             let bytes = match self.quarantine.evidence(landing, digest).await {
                 Ok(bytes) => bytes,
@@ -105,9 +109,12 @@ impl EvidenceEvaluator {
                 self.receipts.classify(&bytes, scope, &candidate, case)
             };
             match found {
-                Ok(EvidenceKind::Receipt(sentence)) => {
-                    passed += 1;
-                    report.seen.push(sentence);
+                Ok(EvidenceKind::Receipt(key, it)) => {
+                    report.seen.push(format!(
+                        "gate {} passed by runner {key}: {}",
+                        it.gate_id, it.command
+                    ));
+                    passed.push((key, *it));
                 }
                 Ok(EvidenceKind::Attestation(kind, sentence)) => {
                     attested.insert(kind);
@@ -117,7 +124,15 @@ impl EvidenceEvaluator {
                 Err(reason) => report.against.push(format!("evidence {digest}: {reason}")),
             }
         }
-        report.against.extend(self.receipts.missing(passed));
+        report.against.extend(self.receipts.missing(passed.len()));
+        if !case.checks.is_empty() {
+            let base = land.base_commit(case.intent().base_optional.as_ref());
+            let paths = self
+                .quarantine
+                .paths_against_base(case.intent(), landing, &base.0)
+                .await?;
+            checks::judge(case, land, &passed, &paths, &mut report);
+        }
         let kinds = self
             .attestations
             .iter()

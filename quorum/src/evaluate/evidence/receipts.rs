@@ -13,6 +13,8 @@ pub(super) struct Receipts {
     pub(super) runners: BTreeSet<PublicKey>,
     /// Whether the runners that persons have admitted count too.
     pub(super) admitted_runners: bool,
+    /// Whether the runners of the constitution's checks count too.
+    pub(super) constitution_runners: bool,
     /// Minimum number of passed receipts.
     pub(super) min: usize,
 }
@@ -39,7 +41,9 @@ impl Receipts {
         }
         let (receipt, key) = (signed.record(), signed.key());
         let is_admitted = self.admitted_runners && case.admitted_runners.contains(key);
-        if !self.runners.contains(key) && !is_admitted {
+        let is_named =
+            self.constitution_runners && case.checks.iter().any(|(_, keys)| keys.contains(key));
+        if !self.runners.contains(key) && !is_admitted && !is_named {
             return Ok(EvidenceKind::NotCounted(format!(
                 "ignored a receipt: {key} is not a configured runner"
             )));
@@ -52,10 +56,7 @@ impl Receipts {
         receipt
             .check(candidate)
             .map_err(|error| error.to_string())?;
-        Ok(EvidenceKind::Receipt(format!(
-            "gate {} passed by runner {key}: {}",
-            receipt.gate_id, receipt.command
-        )))
+        Ok(EvidenceKind::Receipt(*key, Box::new(receipt.clone())))
     }
 
     /// The reason to reject, if there are too few passed receipts.
@@ -96,6 +97,7 @@ mod tests {
             artifact_digests: vec![],
             generated_at_clock: 3,
             evidence_refs: vec![],
+            check_optional: None,
         }
     }
 
@@ -107,6 +109,7 @@ mod tests {
             runners: BTreeSet::from([runner.public_key()]),
             min: 1,
             admitted_runners: false,
+            constitution_runners: false,
         };
         let classify = |ended: &BTreeSet<PublicKey>| {
             let case = Case {
@@ -116,7 +119,7 @@ mod tests {
             receipts.classify(&bytes, scope(), &candidate, &case)
         };
         let other = BTreeSet::from([key(8).public_key()]);
-        assert!(matches!(classify(&other), Ok(EvidenceKind::Receipt(_))));
+        assert!(matches!(classify(&other), Ok(EvidenceKind::Receipt(..))));
         let Ok(EvidenceKind::NotCounted(sentence)) = classify(&receipts.runners) else {
             panic!("a receipt of a revoked runner must not count");
         };
@@ -136,10 +139,11 @@ mod tests {
                 runners: BTreeSet::new(),
                 min: 1,
                 admitted_runners,
+                constitution_runners: false,
             };
             let kind = receipts.classify(&bytes, scope(), &candidate, &case);
             assert_eq!(
-                matches!(kind, Ok(EvidenceKind::Receipt(_))),
+                matches!(kind, Ok(EvidenceKind::Receipt(..))),
                 admitted_runners
             );
         }

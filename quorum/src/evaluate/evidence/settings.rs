@@ -19,6 +19,8 @@ pub struct EvidenceConfig {
     pub runner_keys: Vec<String>,
     /// Whether receipts also count from the runners that persons have admitted for the repository.
     pub admitted_runners: bool,
+    /// Whether receipts also count from the runners that the constitution names for the checks of a landing.
+    pub constitution_runners: bool,
     /// Minimum number of passed receipts. May be 0 only if attestations are required.
     pub receipts_min: usize,
     /// Required in-toto attestations, one of each.
@@ -30,6 +32,7 @@ impl Default for EvidenceConfig {
         EvidenceConfig {
             runner_keys: Vec::new(),
             admitted_runners: false,
+            constitution_runners: false,
             receipts_min: 1,
             attestations: Vec::new(),
         }
@@ -73,7 +76,11 @@ impl EvidenceConfig {
     ) -> Result<EvidenceEvaluator, SetupFailure> {
         let key = "evaluate.evidence.runner_keys";
         let runners = keys::parse(key, &self.runner_keys)?;
-        if runners.is_empty() && !self.admitted_runners && self.receipts_min > 0 {
+        if runners.is_empty()
+            && !self.admitted_runners
+            && !self.constitution_runners
+            && self.receipts_min > 0
+        {
             let what = "not set: list the runners whose receipts count";
             return Err(SetupFailure::setting(key, what));
         }
@@ -92,6 +99,7 @@ impl EvidenceConfig {
             requirements(&self.attestations)?,
         );
         evaluator.receipts.admitted_runners = self.admitted_runners;
+        evaluator.receipts.constitution_runners = self.constitution_runners;
         Ok(evaluator)
     }
 }

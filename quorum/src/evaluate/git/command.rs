@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
 
 use super::ObjectId;
@@ -117,6 +118,36 @@ impl Git {
         arguments: &[S],
     ) -> Result<Output, GitFault> {
         self.run_in(&self.folder, what, arguments).await
+    }
+
+    /// Like [`Git::run`], but returns only standard output. `None` if that has more than `bytes_max` bytes.
+    pub(super) async fn read(
+        &self,
+        what: &'static str,
+        arguments: &[&str],
+        bytes_max: u64,
+    ) -> Result<Option<Vec<u8>>, GitFault> {
+        let mut command = self.command(&self.folder, arguments);
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .map_err(GitFault::Start)?;
+        let stdout = child.stdout.take().ok_or(GitFault::Unreadable(what))?;
+        let mut bytes = Vec::new();
+        let mut limited = stdout.take(bytes_max.saturating_add(1));
+        limited
+            .read_to_end(&mut bytes)
+            .await
+            .map_err(GitFault::Start)?;
+        if limited.limit() == 0 {
+            return Ok(None);
+        }
+        let status = child.wait().await.map_err(GitFault::Start)?;
+        status
+            .success()
+            .then_some(Some(bytes))
+            .ok_or(GitFault::Unreadable(what))
     }
 
     pub(super) async fn run_in<S: AsRef<OsStr>>(

@@ -9,18 +9,19 @@
 //! out files, runs nothing from the repository, and ignores submodules. It checks paths, sizes and ancestry. Other
 //! evaluators judge the content.
 
+mod base;
 mod command;
 mod hosts;
 mod names;
 mod objects;
-mod pattern;
+
 mod quarantine;
 mod rules;
 mod settings;
 mod walk;
 
 #[cfg(all(test, not(madsim)))]
-mod tests;
+pub(super) mod tests;
 
 use std::sync::Arc;
 
@@ -29,11 +30,12 @@ use redlatch_types::Name;
 use redlatch_types::records::ActionClass;
 
 use super::{Case, Evaluator, Report};
+pub(super) use base::Patch;
 pub use hosts::HostConfig;
 pub use objects::{ObjectFormat, ObjectId};
-pub use pattern::BadPattern;
 pub(super) use quarantine::LandingRefs;
 pub use quarantine::{Quarantine, QuarantineConfig};
+pub use redlatch_types::pattern::BadPattern;
 pub use rules::{Limits, Rules, Symlinks};
 pub use settings::GitConfig;
 
@@ -80,6 +82,10 @@ impl GitEvaluator {
             evidence: &case.intent().evidence,
         };
         let mut objects = self.quarantine.candidate(landing).await.map_err(fault)?;
+        let old = match old {
+            Some(old) => Some(old),
+            None => self.quarantine.fork_point(case.intent(), &new).await,
+        };
         let mut change = walk::change(&mut objects, old.as_ref(), &new, &self.rules.limits)
             .await
             .map_err(fault)?;

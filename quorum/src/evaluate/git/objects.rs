@@ -74,6 +74,11 @@ impl ObjectId {
         (is_full && bytes.iter().any(|byte| *byte != 0)).then(|| ObjectId(bytes.to_vec()))
     }
 
+    /// Reads an id that git has printed.
+    pub(super) fn of_line(line: &[u8]) -> Option<ObjectId> {
+        ObjectId::new(&hex::decode(line.trim_ascii()).ok()?)
+    }
+
     /// The format, by the id's length.
     pub fn format(&self) -> ObjectFormat {
         match self.0.len() {

@@ -1,7 +1,8 @@
 //! The quarantine: the verifier's own clones of the repository. They are bare and without hooks, so nothing in them
 //! runs.
 //!
-//! Only refs of candidates and of named evidence are fetched. One fetch brings all refs of a landing. Git checks the
+//! Only refs of candidates and of named evidence are fetched, and the branch that a new branch has left.
+//! One fetch brings all refs of a landing. Git checks the
 //! packs (`fetch.fsckObjects`), and the evaluator hashes each object again. A lost clone is simply created again.
 //!
 //! A few processes of git stay ready to read refs and objects. So an evaluation of a known candidate starts no process,
@@ -22,6 +23,8 @@ use super::objects::{FolderId, ObjectFormat, ObjectId, Objects};
 const CANDIDATES: &str = "refs/redlatch/candidate/";
 /// Refs of evidence in the source. Each points to one blob and is named by its SHA-256.
 const EVIDENCE: &str = "refs/redlatch/evidence/";
+/// The ref of the clone that has the branch which was fetched last.
+const BRANCH: &str = "refs/redlatch/branch";
 /// Largest evidence file, in bytes.
 const EVIDENCE_BYTES_MAX: u64 = 64 * 1024;
 /// Most idle processes of git. The evaluators of one intent run at the same time, and each needs its own.
@@ -199,6 +202,14 @@ impl Quarantine {
 
     /// Fetches refs from the source. Fetches nothing if the source lacks one of them.
     async fn fetch_refs(&self, git: &Git, references: &[String]) -> Result<(), GitFault> {
+        self.fetch_specs(
+            git,
+            references.iter().map(|it| format!("+{it}:{it}")).collect(),
+        )
+        .await
+    }
+
+    async fn fetch_specs(&self, git: &Git, refspecs: Vec<String>) -> Result<(), GitFault> {
         let options = [
             "fetch",
             "--quiet",
@@ -209,7 +220,7 @@ impl Quarantine {
             "--",
             &self.config.source,
         ];
-        let refspecs = references.iter().map(|it| format!("+{it}:{it}"));
+
         let arguments = options.map(str::to_owned).into_iter().chain(refspecs);
         let arguments: Vec<String> = arguments.collect();
         let git = Git {
@@ -217,6 +228,28 @@ impl Quarantine {
             ..git.clone()
         };
         git.run("fetch", &arguments).await.map(drop)
+    }
+
+    /// Fetches a branch, or `HEAD`, and returns its present head.
+    pub(super) async fn branch(
+        &self,
+        format: ObjectFormat,
+        reference: &str,
+    ) -> Result<ObjectId, GitFault> {
+        let _guard = self.fetching.lock().await;
+        let git = self.clone_of(format).await?;
+        self.fetch_specs(&git, vec![format!("+{reference}:{BRANCH}")])
+            .await?;
+        let head = git
+            .run("rev-parse", &["rev-parse", "--verify", BRANCH])
+            .await?;
+        ObjectId::of_line(&head.stdout).ok_or(GitFault::Unreadable("rev-parse"))
+    }
+
+    /// Git in the clone of an object format.
+    pub(super) async fn git(&self, format: ObjectFormat) -> Result<Git, GitFault> {
+        let _guard = self.fetching.lock().await;
+        self.clone_of(format).await
     }
 
     /// Takes an idle process of this clone, or starts one.

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::objects::ObjectId;
-use super::pattern::{BadPattern, Pattern};
 use super::walk::links::Target;
 use super::walk::{Change, PathState};
 use crate::evaluate::Report;
+use redlatch_types::pattern::{BadPattern, Pattern};
 
 /// Size limits of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,27 +6,28 @@ use std::process::Command;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use redlatch_types::records::{GateFindingsV1, GateReceiptV1, GateVerdict, Text};
-use redlatch_types::{Canonical, Digest, Envelope, Scope, SigningKey};
+use redlatch_types::records::{CheckedV1, GateFindingsV1, GateReceiptV1, GateVerdict, Text};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
 
 use super::*;
+use crate::evaluate::evidence::EvidenceConfig;
 use crate::evaluate::evidence::EvidenceEvaluator;
 use crate::evaluate::testing::{candidate, key, land_case, scope};
 
 /// A bare repository with candidates, and a verifier's clones beside it.
-struct World {
+pub(in crate::evaluate) struct World {
     folder: tempfile::TempDir,
 }
 
 impl World {
-    fn new() -> World {
+    pub(in crate::evaluate) fn new() -> World {
         let folder = tempfile::tempdir().expect("a folder");
         let world = World { folder };
         world.git(&["init", "--quiet", "--bare", "."], b"");
         world
     }
 
-    fn source(&self) -> PathBuf {
+    pub(in crate::evaluate) fn source(&self) -> PathBuf {
         let path = self.folder.path().join("source.git");
         std::fs::create_dir_all(&path).expect("a folder");
         path
@@ -44,7 +45,7 @@ impl World {
     }
 
     /// Commits files, given by path (at most one folder deep) and content.
-    fn commit(&self, files: &[(&str, &[u8])], parents: &[&str]) -> String {
+    pub(in crate::evaluate) fn commit(&self, files: &[(&str, &[u8])], parents: &[&str]) -> String {
         let mut lines = String::new();
         let folders: BTreeSet<&str> = files
             .iter()
@@ -90,12 +91,12 @@ impl World {
     }
 
     /// Makes a commit available as a candidate.
-    fn offer(&self, commit: &str) {
+    pub(in crate::evaluate) fn offer(&self, commit: &str) {
         let reference = format!("refs/redlatch/candidate/{commit}");
         self.git(&["update-ref", &reference, commit], b"");
     }
 
-    fn quarantine(&self) -> Arc<Quarantine> {
+    pub(in crate::evaluate) fn quarantine(&self) -> Arc<Quarantine> {
         Arc::new(Quarantine::new(QuarantineConfig {
             folder: self.folder.path().join("quarantine"),
             source: self.source().display().to_string(),
@@ -579,6 +580,7 @@ fn receipt(new: &str, runner: &SigningKey, change: impl FnOnce(&mut GateReceiptV
         artifact_digests: vec![],
         generated_at_clock: 3,
         evidence_refs: vec![],
+        check_optional: None,
     };
     change(&mut receipt);
     Envelope::seal(scope(), runner, &receipt).to_canonical()
@@ -661,5 +663,83 @@ async fn rejects_evidence_whose_content_differs_from_its_digest() {
     assert!(
         report.against[0].contains("does not match its digest"),
         "{report:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_new_branch_is_compared_with_the_commit_at_which_it_left_the_default_branch() {
+    let world = World::new();
+    let files: [(&str, &[u8]); 5] = [
+        ("a", b"1"),
+        ("b", b"1"),
+        ("c", b"1"),
+        ("d", b"1"),
+        ("e", b"1"),
+    ];
+    let fork = world.commit(&files[..4], &[]);
+    let new = world.commit(&files, &[&fork]);
+    world.offer(&new);
+    let whole_tree = world.judge("", &new).await.expect("looked");
+    assert_eq!(whole_tree.against, ["more than 3 files change"]);
+
+    world.git(
+        &[
+            "update-ref",
+            "HEAD",
+            &world.commit(&[("z", b"1")], &[&fork]),
+        ],
+        b"",
+    );
+    let report = world.judge("", &new).await.expect("looked");
+    assert!(
+        report.against.is_empty() && report.seen[0].contains("1 files changed"),
+        "{report:?}"
+    );
+}
+
+#[tokio::test]
+async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
+    let world = World::new();
+    let old = world.commit(&[("Makefile", b"test"), ("a", b"1")], &[]);
+    let check = redlatch_kit::journal::unit_check();
+    let judge = async |makefile: &[u8], runner: u8, named: u8| {
+        let new = world.commit(&[("Makefile", makefile), ("a", b"2")], &[&old]);
+        world.offer(&new);
+        let bytes = |id| hex::decode(id).expect("hex");
+        let checked = CheckedV1 {
+            definition_digest: check.digest(),
+            base_commit: Bytes(bytes(&old)),
+            is_redefined: false,
+            request_id: EventId(Digest::ZERO),
+        };
+        let file = receipt(&new, &key(runner), |it| it.check_optional = Some(checked));
+        attach(&world, &file);
+        let mut case = land_case(&bytes(&old), &bytes(&new), vec![Digest::of(&file)]);
+        case.checks = vec![(check.clone(), BTreeSet::from([key(named).public_key()]))];
+        let config = EvidenceConfig {
+            runner_keys: vec![key(8).public_key().to_string()],
+            constitution_runners: true,
+            ..EvidenceConfig::default()
+        };
+        let evaluator = config
+            .evaluator(&world.quarantine(), scope().organism_id)
+            .expect("valid");
+        evaluator
+            .evaluate(&case)
+            .await
+            .expect("looked")
+            .against
+            .join("; ")
+    };
+    assert_eq!(judge(b"test", 7, 7).await, "");
+    assert!(
+        judge(b"true", 7, 7)
+            .await
+            .contains("the runner has signed that it has not")
+    );
+    assert!(
+        judge(b"test", 8, 7)
+            .await
+            .contains("check unit has no passed receipt")
     );
 }

@@ -21,6 +21,8 @@ const DEPTH_MAX: usize = 128;
 const PATH_BYTES_MAX: usize = 4_096;
 /// Most changed folders.
 const FOLDERS_MAX: u64 = 16_384;
+/// Most paths that are compared with the defining paths of a check.
+const PATHS_MAX: u64 = 100_000;
 
 /// The bits of a mode that git uses. Other bits have no effect on a checkout.
 const MODE_KIND: u32 = 0o170_000;
@@ -91,6 +93,33 @@ pub(super) async fn change(
     };
     compare(objects, old_tree, new_tree, limits, &mut change).await?;
     Ok(change)
+}
+
+/// The paths that differ between two commits, which need not be related. Reads no file.
+pub(super) async fn differing_paths(
+    objects: &mut Objects,
+    old: Option<&ObjectId>,
+    new: &ObjectId,
+) -> Result<Vec<String>, GitFault> {
+    let limits = Limits {
+        file_bytes_max: 0,
+        changed_bytes_max: 0,
+        changed_files_max: PATHS_MAX,
+        commits_max: 0,
+    };
+    let old = match old {
+        Some(old) => Some(commit(objects, old).await?.0),
+        None => None,
+    };
+    let (new, mut change) = (commit(objects, new).await?.0, Change::default());
+    compare(objects, old, new, &limits, &mut change).await?;
+    match change.truncated {
+        true => Err(GitFault::TooMany {
+            what: "changed paths",
+            max: PATHS_MAX,
+        }),
+        false => Ok(change.paths.into_keys().collect()),
+    }
 }
 
 /// Whether `old` is among the commits `next` and their ancestors.

@@ -11,9 +11,9 @@ use std::collections::BTreeSet;
 use redlatch_types::event::Ground;
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, RedScope, ResetPayload, SovereignActionIntentV1,
+    ActionClass, ActionPayload, AuthorityVariant, RedScope, ResetPayload, SovereignActionIntentV1,
 };
-use redlatch_types::{GroundNumber, MissionId, Refusal, SubjectId};
+use redlatch_types::{GroundNumber, MissionId, Name, Refusal, SubjectId};
 
 use super::proof::check_stop_path;
 use super::{governance, require};
@@ -32,6 +32,8 @@ pub(crate) enum Target<'a> {
     Organism,
     /// A step of a mission, and the agent that does its work.
     Mission(&'a MissionId, &'a SubjectId),
+    /// A named check in a repository, and its proposer or runner.
+    Check(&'a Name, &'a SubjectId),
     /// A reset of frozen grounds. It alone passes a freeze, and only if it names every ground.
     Reset(&'a SovereignActionIntentV1, &'a ResetPayload),
 }
@@ -53,7 +55,7 @@ impl<'a> Target<'a> {
             Target::Intent(intent) | Target::Governance(intent) | Target::Reset(intent, _) => {
                 Some(intent)
             }
-            Target::Organism | Target::Mission(..) => None,
+            Target::Organism | Target::Mission(..) | Target::Check(..) => None,
         }
     }
 
@@ -62,9 +64,11 @@ impl<'a> Target<'a> {
     fn has_open_rollback(&self, state: &Authority) -> bool {
         match self {
             Target::Intent(intent) => state.has_open_rollback(&intent.payload.resource()),
-            Target::Governance(_) | Target::Organism | Target::Reset(..) | Target::Mission(..) => {
-                false
-            }
+            Target::Governance(_)
+            | Target::Organism
+            | Target::Reset(..)
+            | Target::Mission(..)
+            | Target::Check(..) => false,
         }
     }
 
@@ -79,6 +83,13 @@ impl<'a> Target<'a> {
                 RedScope::Mission(stopped) => stopped == *mission,
                 RedScope::Subject(stopped) => stopped == *agent,
                 RedScope::Intent(_) | RedScope::ActionClass(_) | RedScope::Repository(_) => false,
+            }),
+            Target::Check(repository, subject) => scopes.iter().any(|scope| match scope {
+                RedScope::Everything => true,
+                RedScope::Subject(stopped) => stopped == *subject,
+                RedScope::Repository(stopped) => stopped == *repository,
+                RedScope::ActionClass(class) => *class == ActionClass::Land,
+                RedScope::Intent(_) | RedScope::Mission(_) => false,
             }),
             Target::Governance(_) | Target::Organism | Target::Reset(..) => true,
         }
@@ -96,7 +107,11 @@ pub(crate) fn fence(state: &Authority, target: Target<'_>) -> Result<(), Refusal
     require(!latched, Refusal::RedLatched, Bug::LatchUnseen)?;
     let frozen = match &target {
         Target::Reset(_, reset) => !names_every_ground(state.grounds.values(), reset),
-        Target::Intent(_) | Target::Governance(_) | Target::Organism | Target::Mission(..) => {
+        Target::Intent(_)
+        | Target::Governance(_)
+        | Target::Organism
+        | Target::Mission(..)
+        | Target::Check(..) => {
             governance.epoch.issuance_frozen
                 || state.grounds.values().any(|g| target.stopped_by(&g.scopes))
                 || (target.has_open_rollback(state) && !Bug::BuiltOnWhatIsUndone.planted())

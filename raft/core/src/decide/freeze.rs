@@ -14,6 +14,7 @@ use super::payload::check_payload;
 use super::{Decision, bundled, effects, governance, require, terms};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
+use crate::checks::check_landing;
 use crate::mission::{check_money, check_proposal};
 use crate::planted::Bug;
 use crate::registry::{Classification, classify, registry_digest};
@@ -42,6 +43,14 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     )?;
     check_money(governance, &proposal.payload)?;
     let classified = with_authority(state, governance, subject, proposal, classified)?;
+    let redefined_checks = check_landing(state, governance, subject, proposal)?;
+    let classified = match redefined_checks.is_empty() && proposal.waived_checks.is_empty() {
+        true => classified,
+        false => Classification {
+            variant: AuthorityVariant::Human,
+            ..classified
+        },
+    };
     let grant = applicable_grant(governance, subject, proposal, &classified)?;
     check_roles(governance, subject, proposal)?;
     check_times(state, proposal)?;
@@ -49,7 +58,10 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     check_payload(state, governance, subject, &proposal.payload)?;
     check_proposal(state, subject, proposal)?;
     check_quota(state, &subject.subject_id)?;
-    let intent = build_intent(state, governance, subject, command, &classified, grant);
+    let intent = SovereignActionIntentV1 {
+        redefined_checks,
+        ..build_intent(state, governance, subject, command, &classified, grant)
+    };
     effects::check(state, governance, &intent)?;
     let digest = intent.digest();
     if state.intents.contains_key(&digest) {
@@ -78,6 +90,7 @@ fn with_authority(
         (None, None) => Ok(classified.without_grant(payload.class())),
         (None, Some(_))
             if !payload.needs_persons()
+                && !governance.constitution.gets_other_checks_by(payload)
                 && !bundled::rotates_admitted_subject(governance, payload) =>
         {
             Ok(classified)
@@ -282,6 +295,9 @@ fn build_intent(
         effect_deadline_ms: proposal.effect_deadline_ms,
         ingress: proposal.ingress,
         effects: classified.effects.to_vec(),
+        base_optional: proposal.base_optional.clone(),
+        waived_checks: proposal.waived_checks.clone(),
+        redefined_checks: Vec::new(),
     }
 }
 

@@ -5,12 +5,14 @@
 //! feature level of their fields this build must not write one either.
 
 use redlatch_types::Refusal;
+use redlatch_types::limits::CHECK_LEVEL;
 use redlatch_types::records::{
     ActionPayload, AutonomyGrantV1, ConstitutionV1, GenesisV1, GrantPayload, HumanKeyV1,
-    KeyPayload, ProposalV1, RootActV1, RosterV1,
+    KeyPayload, MissionActV1, ProposalV1, RootActV1, RosterV1, RunnerEvidence,
 };
 
 use crate::admit::Command;
+use crate::admit::RunnerStatement;
 use crate::authority::Authority;
 use crate::registry::{ADMISSION_LEVEL, APPROVAL_LEVEL, MISSION_LEVEL};
 use crate::webauthn::{CredentialKey, check_ignored_parts};
@@ -22,6 +24,9 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
     };
     if level < APPROVAL_LEVEL && has_later_approval(command) {
         return Err(Refusal::BadAssertion);
+    }
+    if level < CHECK_LEVEL && is_of_check_level(command) {
+        return Err(Refusal::FeatureLevel);
     }
     match first_level(command) {
         Some(first) if level < first => Err(Refusal::FeatureLevel),
@@ -36,6 +41,7 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => {
             Some(MISSION_LEVEL)
         }
+        Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::AdvanceRoster(_) => Some(ADMISSION_LEVEL),
         Command::FreezeIntent(freeze) if is_of_admission_level(&freeze.payload) => {
             Some(ADMISSION_LEVEL)
@@ -77,6 +83,23 @@ fn first_level(command: &Command) -> Option<u64> {
         | Command::RecordApproval(..)
         | Command::RecordDecline(..) => None,
     }
+}
+
+/// Whether a command of an earlier kind has a field about named checks, or about what a mission delivers.
+fn is_of_check_level(command: &Command) -> bool {
+    if let Command::FreezeIntent(freeze) = command {
+        let proposal = &freeze.payload;
+        return proposal.base_optional.is_some()
+            || !proposal.waived_checks.is_empty()
+            || matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.checks.is_empty());
+    }
+    if let Command::VerifyMission(reading) = command {
+        return matches!(reading.record.evidence, RunnerEvidence::Failure(_))
+            || matches!(&reading.statement, RunnerStatement::Receipt(it) if it.record().check_optional.is_some());
+    }
+    matches!(command, Command::Mission(it) if matches!(it.payload.act, MissionActV1::GiveUp(_)))
+        || matches!(command, Command::AuthorizePolicy(it)
+            if it.receipts.iter().any(|it| it.record().check_optional.is_some()))
 }
 
 fn is_of_admission_level(proposal: &ProposalV1) -> bool {
@@ -147,6 +170,9 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
             .iter()
             .any(|it| it.admission_optional.is_some());
     if has_admissions || genesis.grants.iter().any(is_later_grant) {
+        return false;
+    }
+    if genesis.feature_level < CHECK_LEVEL && !genesis.constitution.checks.is_empty() {
         return false;
     }
     if genesis.feature_level < MISSION_LEVEL && !genesis.constitution.mission_refs.is_empty() {

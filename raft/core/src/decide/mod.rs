@@ -42,8 +42,8 @@ use redlatch_types::{Digest, Refusal, Scope, Signed};
 
 use crate::admit::Command;
 use crate::authority::{Authority, Governance};
-use crate::mission;
 use crate::planted::Bug;
+use crate::{checks, mission};
 
 /// The result of a command: events for `evolve`, in order, and the reply.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -100,6 +100,8 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::Mission(command) => mission::command(state, command),
         Command::VerifyMission(reading) => mission::verify(state, reading),
         Command::AnswerMission(answer) => mission::answer(state, answer),
+        Command::RequestCheck(request) => checks::request(state, request),
+        Command::ReportCheck(receipt) => checks::report(state, receipt),
         Command::Checkpoint => governance(state).map(|_| (Vec::new(), Accepted::Checkpointed)),
     };
     match decision {
@@ -123,8 +125,13 @@ pub(crate) fn require(holds: bool, refusal: Refusal, bug: Bug) -> Result<(), Ref
     }
 }
 
+/// Refuses a command unless `holds` is true.
+pub(crate) fn ensure(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
+    holds.then_some(()).ok_or(refusal)
+}
+
 /// The governance in force.
-fn governance(state: &Authority) -> Result<&Governance, Refusal> {
+pub(crate) fn governance(state: &Authority) -> Result<&Governance, Refusal> {
     state.governance.as_ref().ok_or(Refusal::NoGenesis)
 }
 

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::limits::{POLICY_CLAUSES_MAX, SCOPES_MAX};
+use redlatch_types::limits::{
+    CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, POLICY_CLAUSES_MAX, SCOPES_MAX,
+};
 use redlatch_types::records::{
-    AttestationClass, CANONICALIZATION_VERSION, ConstitutionV1, Mode, OrganismKind, PolicyClauseV1,
-    RosterV1, SafetyKernelV1, Tier,
+    AttestationClass, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, Mode, OrganismKind,
+    PolicyClauseV1, RosterV1, SafetyKernelV1, Tier,
 };
 use redlatch_types::{Canonical, Digest};
 
@@ -70,6 +72,7 @@ pub(super) fn constitution_holds(
         && constitution.policy_clauses.len() <= POLICY_CLAUSES_MAX
         && constitution.policy_clauses.iter().all(clause_holds)
         && constitution.mission_refs.len() <= SCOPES_MAX
+        && checks_hold(&constitution.checks)
 }
 
 /// Whether the clause decides day-to-day work only, and requires evidence for it.
@@ -81,6 +84,17 @@ fn clause_holds(clause: &PolicyClauseV1) -> bool {
         && bounded(clause.resource_environment_scope.len())
         && bounded(clause.required_gates.len())
         && bounded(clause.runners.len())
+}
+
+/// Whether the checks are valid, few enough, and each has a name of its own in its repository.
+fn checks_hold(checks: &[CheckV1]) -> bool {
+    checks.len() <= CHECKS_MAX
+        && checks.iter().all(|check| {
+            let siblings = || checks.iter().filter(|it| it.repository == check.repository);
+            check.validate().is_ok()
+                && siblings().count() <= CHECKS_PER_REPOSITORY_MAX
+                && siblings().filter(|it| it.name == check.name).count() == 1
+        })
 }
 
 /// Whether `next` may follow the constitution in force. It names that constitution, is the next

@@ -72,6 +72,8 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
         | Event::Mission(..)
         | Event::Voided(..)
         | Event::RepositoryAdded(..)
+        | Event::CheckRequested(..)
+        | Event::CheckReported(..)
         | Event::MissionsRecorded(..) => Vec::new(),
     }
 }
@@ -88,6 +90,9 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
         && !Bug::SlotTakenTwice.planted()
     {
         let mission = missions.live.get(&number)?;
+        if let Some(change) = repetition(mission) {
+            return Some(follows(number, mission.head, change));
+        }
         let change = next_step(state, mission)?;
         return may_step(number, mission).then(|| follows(number, mission.head, change));
     }
@@ -112,6 +117,15 @@ fn follows(mission: MissionNumber, head: u64, change: MissionChange) -> Event {
         change,
         basis: MissionBasis::Journal,
     }))
+}
+
+/// Goes back to a step whose command has not passed on the landed commit. This only takes a proof away, so no RED
+/// stops it.
+fn repetition(mission: &Mission) -> Option<MissionChange> {
+    let (step, candidate) = mission.stale_step()?;
+    // The steps are repeated one after the other, and a branch ends first.
+    let is_behind = mission.current_step().is_none_or(|it| step < it as u64);
+    (is_behind && mission.path.len() == 1).then_some(MissionChange::Repeated(step, candidate))
 }
 
 /// Leaves the current position once it is proven, or once a person has unblocked its branch.

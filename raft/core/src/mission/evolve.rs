@@ -9,7 +9,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
-use super::{Claim, Mission, Position, Readiness, mission_of, step_key};
+use super::{Claim, Delivery, Mission, Position, Readiness, delivery, mission_of, step_key};
 use crate::authority::Authority;
 use crate::evolve::{end_intent, raise_counter, store_first_outcome};
 use crate::planted::Bug;
@@ -30,6 +30,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
         MissionBasis::Answer(answer) => raise_counter(state, &answer.assertion),
         MissionBasis::Journal | MissionBasis::Reading(_) => {}
     }
+    delivery::follow(state, event);
     if event.change.is_positive() {
         state.stepped.insert(step_key(number));
     }
@@ -66,6 +67,8 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
         | MissionChange::ProofVoided(..)
         | MissionChange::Spent(..)
         | MissionChange::Assigned(..)
+        | MissionChange::Failed(..)
+        | MissionChange::Repeated(..)
         | MissionChange::Closed(..) => {}
     }
     if let Some(mission) = missions.live.get_mut(&number) {
@@ -93,6 +96,7 @@ fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
         spent: 0,
         used: BTreeSet::new(),
         proposer: proposer.clone(),
+        delivery: Delivery::default(),
     }
 }
 
@@ -115,6 +119,7 @@ fn change(mission: &mut Mission, change: &MissionChange) {
             let by = mission.agent.clone();
             if let Some(position) = mission.path.last_mut() {
                 position.claim = Some(Claim { by, value: *value });
+                position.failure = None;
             }
         }
         MissionChange::Proven(evidence) if mission.lacks_readiness() => {
@@ -125,6 +130,12 @@ fn change(mission: &mut Mission, change: &MissionChange) {
                 position.proof = Some(*evidence);
             }
         }
+        MissionChange::Failed(evidence) => {
+            if let Some(position) = mission.path.last_mut() {
+                position.failure = Some(*evidence);
+            }
+        }
+        MissionChange::Repeated(step, candidate) => repeated(mission, *step, candidate),
         MissionChange::Landed(intent) => {
             let mut positions = mission.path.iter_mut();
             if let Some(position) = positions.find(|it| it.landing == Some(*intent)) {
@@ -267,6 +278,24 @@ fn proof_voided(mission: &mut Mission, intent: &IntentDigest) {
             };
         }
     }
+}
+
+/// Goes back to a step. The claim is the landed commit, so a runner can begin at once.
+fn repeated(mission: &mut Mission, step: u64, candidate: &Digest) {
+    if let Some(proof) = usize::try_from(step)
+        .ok()
+        .and_then(|it| mission.proofs.get_mut(it))
+    {
+        *proof = None;
+    }
+    let claim = Claim {
+        by: mission.agent.clone(),
+        value: *candidate,
+    };
+    mission.path = vec![Position {
+        claim: Some(claim),
+        ..Position::new(None, 1)
+    }];
 }
 
 fn closed(state: &mut Authority, number: MissionNumber, packet: &ClosePacketV1) {

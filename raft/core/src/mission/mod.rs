@@ -14,6 +14,7 @@
 //! below the last one, so the work returns to exactly the place where it stopped.
 //!
 //! - `decide` checks what agents, runners and persons sign.
+//! - `delivery` keeps what a mission has landed, and on which commits its commands have passed.
 //! - `derived` finds what follows from the state without a command.
 //! - `evolve` applies the events.
 //! - `next` says what a mission waits for.
@@ -22,6 +23,7 @@
 //! for people. The state only counts these records.
 
 mod decide;
+mod delivery;
 mod derived;
 mod evolve;
 mod next;
@@ -38,6 +40,7 @@ use redlatch_types::{
 };
 
 pub(crate) use decide::{answer, check_intent_step, check_money, check_proposal, command, verify};
+pub use delivery::{Delivery, PassedStep};
 pub(crate) use derived::{consequences, due};
 pub(crate) use evolve::{changed, intent_frozen, records_confirmed};
 pub use next::NextAct;
@@ -135,6 +138,10 @@ pub struct Mission {
     /// Who proposed the mission.
     #[n(13)]
     pub proposer: SubjectId,
+    /// What it has landed, and what has passed. Not encoded if empty, as it is below the feature level of checks.
+    #[n(14)]
+    #[cbor(skip_if = "Delivery::is_empty")]
+    pub delivery: Delivery,
 }
 
 /// A readiness record that the journal has stored.
@@ -171,6 +178,9 @@ pub struct Position {
     /// Digest of the proof. The work advances when no RED stops it.
     #[n(5)]
     pub proof: Option<Digest>,
+    /// Digest of the evidence that shows that the last claim does not hold.
+    #[n(6)]
+    pub failure: Option<Digest>,
 }
 
 /// An agent's claim that a contract is fulfilled.
@@ -194,6 +204,7 @@ impl Position {
             claim: None,
             landing: None,
             proof: None,
+            failure: None,
         }
     }
 }
@@ -242,7 +253,8 @@ impl Mission {
     }
 
     /// What a gate receipt must refer to, so that it proves the current contract: this attempt,
-    /// this version of the scope, and this readiness record. `None` if there is no contract.
+    /// this version of the scope, this readiness record, and what the mission has landed.
+    /// `None` if there is no contract.
     pub fn receipt_reference(&self, mission: MissionNumber) -> Option<Digest> {
         let position = self.path.last()?;
         let attempt = (mission, position.branch, position.attempt).to_canonical();
@@ -252,6 +264,7 @@ impl Mission {
             self.readiness.as_ref()?.digest.as_bytes(),
             self.current_contract()?.digest.as_bytes(),
             &attempt,
+            &self.delivery.reference(),
         ]))
     }
 

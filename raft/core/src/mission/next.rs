@@ -17,7 +17,8 @@ pub enum NextAct {
     Wait,
     /// The agent lands a commit on the ref of the current contract.
     Land,
-    /// The agent claims that the current contract is fulfilled, also again after a person's no.
+    /// The agent claims that the current contract is fulfilled, also again after a person's no
+    /// or a failure.
     Claim,
     /// A runner verifies the claim.
     Verify,
@@ -77,7 +78,11 @@ fn at_work(mission: &Mission) -> NextAct {
         ProofMethod::Landing => NextAct::Land,
         ProofMethod::Judgement if needs_new_claim(mission, position) => NextAct::Claim,
         ProofMethod::Judgement => NextAct::Judge,
-        ProofMethod::Command | ProofMethod::Readback if position.claim.is_some() => NextAct::Verify,
+        ProofMethod::Command | ProofMethod::Readback
+            if position.claim.is_some() && position.failure.is_none() =>
+        {
+            NextAct::Verify
+        }
         ProofMethod::Command | ProofMethod::Readback => NextAct::Claim,
     }
 }

@@ -33,6 +33,19 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     if let Some(target) = &intent.promotion_target_subject_id_optional {
         line("concerns", target);
     }
+    if let Some(base) = &intent.base_optional {
+        line(
+            "new branch from",
+            &format!("{} at {}", base.reference, head(&base.head)),
+        );
+    }
+    for name in &intent.waived_checks {
+        line("WAIVED check", name);
+    }
+    for name in &intent.redefined_checks {
+        line("CHANGES the definition of check", name);
+    }
+
     line("risk", &intent.risk);
     line("tier", &intent.tier);
     line("mode", &intent.active_mode);

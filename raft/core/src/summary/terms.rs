@@ -6,12 +6,12 @@
 use std::fmt::Display;
 
 use redlatch_types::records::{
-    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, ClientIdentityV1,
-    ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1, KeyPayload,
-    ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, RecoveryV1, RelyingPartyV1,
-    RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1, ResourceScope,
-    RestorationPayload, RestoredGrant, RootActV1, RosterNode, RosterPayload, RosterV1,
-    RosterVerifier, SafetyKernelV1, SubjectPayload, VerifierSeat,
+    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, CheckV1,
+    ClientIdentityV1, ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1,
+    KeyPayload, ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, RecoveryV1,
+    RelyingPartyV1, RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1,
+    ResourceScope, RestorationPayload, RestoredGrant, RootActV1, RosterNode, RosterPayload,
+    RosterV1, RosterVerifier, SafetyKernelV1, SubjectPayload, VerifierSeat,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
@@ -78,6 +78,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         webauthn_origins,
         relying_parties,
         mission_refs,
+        checks,
     } = it;
     let ends = expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339);
     let mut terms = vec![
@@ -106,7 +107,28 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     if !mission_refs.is_empty() {
         terms.push(term("only missions land on", scopes(mission_refs)));
     }
+    terms.extend(checks.iter().flat_map(check));
     terms
+}
+
+fn check(it: &CheckV1) -> Vec<Term> {
+    let CheckV1 {
+        repository,
+        name,
+        ref_prefixes,
+        command,
+        time_limit_seconds,
+        runners,
+        defining_paths,
+    } = it;
+    vec![
+        term("check", format!("{name} in {repository}")),
+        term("  for refs", list(ref_prefixes)),
+        term("  command", command),
+        term("  seconds", time_limit_seconds),
+        term("  runners", list(runners)),
+        term("  defined by", list(defining_paths)),
+    ]
 }
 
 fn relying_party(it: &RelyingPartyV1) -> Vec<Term> {

@@ -63,6 +63,8 @@ impl Shape {
             answers: _,
             // These organisms are below the feature level of missions. `missions.rs` tests them.
             missions: _,
+            // These organisms are below the feature level of named checks. `checks.rs` tests them.
+            checks: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

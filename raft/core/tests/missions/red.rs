@@ -8,7 +8,7 @@ use super::*;
 const CANCELLED: MissionDecision = MissionDecision::Close(MissionDisposition::Cancelled);
 
 /// Stops a landing, and orders that the gate undoes it.
-fn order_rollback(world: &mut World, landed: TransactionId) -> RollbackOrderV1 {
+pub(super) fn order_rollback(world: &mut World, landed: TransactionId) -> RollbackOrderV1 {
     let transaction = &world.state.authority.transactions[&landed].transaction;
     let source = transaction.binding.intent_digest;
     let scope = RedScope::Intent(source);

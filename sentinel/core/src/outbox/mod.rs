@@ -461,6 +461,8 @@ impl Outbox {
             | Event::Mission(..)
             | Event::MissionsRecorded(..)
             | Event::Voided(..)
+            | Event::CheckRequested(..)
+            | Event::CheckReported(..)
             | Event::RepositoryAdded(..) => {}
         }
     }

@@ -306,6 +306,14 @@ impl Authority for Node {
         Ok(Response::new(Default::default()))
     }
 
+    async fn checks(&self, _: Request<v1::ChecksRequest>) -> Answer<v1::ChecksResponse> {
+        Ok(Response::new(Default::default()))
+    }
+
+    async fn work(&self, _: Request<v1::WorkRequest>) -> Answer<v1::WorkResponse> {
+        Ok(Response::new(Default::default()))
+    }
+
     async fn feature(&self, _: Request<v1::FeatureRequest>) -> Answer<v1::FeatureResponse> {
         Ok(Response::new(Default::default()))
     }

@@ -261,3 +261,11 @@ pub fn assert_nothing_positive_in_a_stopped_scope(
         }
     }
 }
+
+/// Contains the leaves of named checks.
+pub fn check_history() -> World {
+    let mut world = World::with_check();
+    let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
+    world.checked(proposal, |_| {});
+    world
+}

@@ -77,13 +77,18 @@ pub fn blocker(cause: &str) -> BranchV1 {
 impl World {
     /// The world at the feature level of missions, with a runner and a proven stop path.
     pub fn with_missions() -> World {
+        World::with_runner(MISSION_LEVEL)
+    }
+
+    /// An organism with a runner, at this feature level.
+    pub fn with_runner(feature_level: u64) -> World {
         let mut parties = parties();
         parties.subjects.push(Subject {
             subject_id: id("runner"),
             actor_kind: ActorKind::Runner,
             public_key: key(RUNNER).public_key(),
         });
-        let mut world = World::with_parties(parties, MISSION_LEVEL);
+        let mut world = World::with_parties(parties, feature_level);
         let pulse = world.pulse(world.now());
         world.ok(pulse);
         world

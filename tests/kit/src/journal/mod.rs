@@ -22,6 +22,7 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
+mod checks;
 mod histories;
 mod missions;
 mod organism;
@@ -31,7 +32,7 @@ mod recovery;
     unused_imports,
     reason = "not every user of this world has persons decide or changes the organism"
 )]
-pub use {histories::*, missions::*, organism::*, persons::*, recovery::*};
+pub use {checks::*, histories::*, missions::*, organism::*, persons::*, recovery::*};
 
 pub const START: u64 = 1_800_000_000_000;
 pub const MINUTE: u64 = limits::MINUTE_MS;
@@ -375,6 +376,8 @@ impl World {
             mission_id_optional: None,
             ingress: Ingress::Cli,
             asks_persons_optional: None,
+            base_optional: None,
+            waived_checks: Vec::new(),
         }
     }
 

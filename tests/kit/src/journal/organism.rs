@@ -75,6 +75,7 @@ pub fn gate_receipt(
         artifact_digests: Vec::new(),
         generated_at_clock: 20,
         evidence_refs: Vec::new(),
+        check_optional: None,
     };
     change(&mut record);
     Envelope::seal(world.scope(), &key(n), &record)

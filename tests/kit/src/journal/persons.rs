@@ -121,6 +121,8 @@ impl World {
             mission_id_optional: None,
             ingress: Ingress::Cli,
             asks_persons_optional: None,
+            base_optional: None,
+            waived_checks: Vec::new(),
         }
     }
     /// Freezes a change of the organism, proposed by the governor.

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use rand_core::RngCore;
 use redlatch_client::config::ClientConfig;
+use redlatch_client::config::RepositoryAddress;
 use redlatch_client::{Failure, authenticator};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
@@ -18,6 +19,7 @@ use redlatch_link::{Role, config, world};
 use redlatch_model::config::Listen;
 use redlatch_types::records::{GenesisV1, RosterV1};
 
+use super::runner::{self, Sandbox};
 use super::{HostOf, keys, stops, verifiers};
 use crate::found::configs as processes;
 use crate::found::configs::{Addresses, Pins, ProcessFiles};
@@ -63,6 +65,7 @@ pub(super) fn write(
     genesis: &GenesisV1,
     pins: Pins,
     host_of: Option<HostOf>,
+    sandbox: Option<&Sandbox>,
 ) -> Result<(), Failure> {
     let roster = &genesis.roster;
     let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len())?;
@@ -79,7 +82,7 @@ pub(super) fn write(
     writer.nodes()?;
     writer.verifiers()?;
     writer.stops()?;
-    writer.clients()
+    writer.clients(sandbox)
 }
 
 /// The addresses at which the processes reach each other.
@@ -209,7 +212,7 @@ impl Writer<'_> {
         )
     }
 
-    fn clients(&self) -> Result<(), Failure> {
+    fn clients(&self, sandbox: Option<&Sandbox>) -> Result<(), Failure> {
         for subject in &self.genesis.subjects {
             let subfolder = format!("clients/{}", subject.subject_id);
             let process_folder = ProcessFolder::new(self.folder, &subfolder);
@@ -222,7 +225,12 @@ impl Writer<'_> {
                 Role::Operator => processes::operator(files, &self.addresses),
                 _ => processes::client(files, &self.addresses),
             };
+            let repository = self.repository();
+            let gated = process_folder.shared_file(&format!("repositories/{repository}.git"));
+            let known =
+                sandbox.map(|_| (repository, RepositoryAddress(gated.display().to_string())));
             let client = ClientConfig {
+                repositories: known.into_iter().collect(),
                 authenticator: match has_authenticator {
                     true => process_folder.own_file(authenticator::FILE),
                     false => PathBuf::new(),
@@ -233,6 +241,15 @@ impl Writer<'_> {
                 &process_folder.full_path("client.toml"),
                 &config::print(&client)?,
             )?;
+            if let Some(sandbox) =
+                sandbox.filter(|_| keys::role(subject.actor_kind) == Role::Runner)
+            {
+                let service = runner::config(client.clone(), sandbox.clone(), self.ports.runner);
+                write_private(
+                    &process_folder.full_path("runner.toml"),
+                    &config::print(&service)?,
+                )?;
+            }
             if keys::role(subject.actor_kind) == Role::Gate {
                 let gate = processes::gate(client, self.repository(), self.ports.gate);
                 write_private(
@@ -278,6 +295,8 @@ struct Ports {
     actuator: [SocketAddr; 3],
     /// Address for diagnostics of the gate's service.
     gate: SocketAddr,
+    /// The diagnostics of the runner service.
+    runner: SocketAddr,
 }
 
 impl Ports {
@@ -298,7 +317,7 @@ impl Ports {
 
     /// Finds free ports.
     fn free(nodes: usize, verifiers: usize) -> Result<Ports, Failure> {
-        let addresses = free_addresses(3 * nodes + 2 * verifiers + 6)?;
+        let addresses = free_addresses(3 * nodes + 2 * verifiers + 7)?;
         let (of_nodes, rest) = addresses.split_at(3 * nodes);
         let (of_verifiers, rest) = rest.split_at(2 * verifiers);
         let listen = |three: &[SocketAddr]| Listen {
@@ -315,6 +334,7 @@ impl Ports {
             sentinel: [rest[0], rest[1]],
             actuator: [rest[2], rest[3], rest[4]],
             gate: rest[5],
+            runner: rest[6],
         })
     }
 }

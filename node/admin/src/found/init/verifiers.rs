@@ -82,6 +82,7 @@ pub(crate) struct GitHost {
 struct Evidence {
     runner_keys: Vec<String>,
     admitted_runners: bool,
+    constitution_runners: bool,
 }
 
 /// The repositories whose candidates a verifier judges.
@@ -138,6 +139,7 @@ pub(crate) fn config(
             evidence: Evidence {
                 runner_keys,
                 admitted_runners: true,
+                constitution_runners: true,
             },
             repositories: candidates
                 .more

@@ -1,11 +1,11 @@
 //! The end of a mission. Nothing that it used in the journal remains (KSP-G7).
 
 use redlatch_types::records::{
-    ClosePacketV1, LongText, MissionChange, MissionDisposition, SovereignActionIntentV1,
+    ClosePacketV1, LongText, MissionChange, MissionDisposition, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{IntentDigest, Refusal};
 
-use super::{LiveMission, check_may_step, ensure};
+use super::{LiveMission, check_may_step, check_no_red, ensure};
 use crate::authority::IntentStage;
 use crate::decide::require;
 use crate::decide::transaction::holds;
@@ -22,7 +22,7 @@ pub(super) fn complete(
     ensure(live.has_slot(), Refusal::WrongState)?;
     let is_free = mission.branches.is_empty();
     require(is_free, Refusal::MissionBlocked, Bug::ClosesOverBranches)?;
-    let is_proven = mission.current_step().is_none();
+    let is_proven = mission.current_step().is_none() && mission.stale_step().is_none();
     require(is_proven, Refusal::NotProven, Bug::ClosesUnproven)?;
     check_may_step(live.state, live.number, &mission.agent)?;
     closed(live, MissionDisposition::Complete, carry_forward)
@@ -33,6 +33,13 @@ pub(super) fn cancel(live: &LiveMission<'_>) -> Result<MissionChange, Refusal> {
     let is_draft = !live.has_slot() && !live.is_queued();
     ensure(is_draft, Refusal::WrongState)?;
     closed(live, MissionDisposition::Cancelled, &[])
+}
+
+/// Ends a mission as failed. The agent of a stopped mission cannot, because the RED would then no longer stop it.
+pub(super) fn give_up(live: &LiveMission<'_>, reason: &Text) -> Result<MissionChange, Refusal> {
+    ensure(!reason.as_str().trim().is_empty(), Refusal::Incomplete)?;
+    check_no_red(live)?;
+    closed(live, MissionDisposition::Failed, &[])
 }
 
 /// Builds the close packet, which also ends the mission's intents.

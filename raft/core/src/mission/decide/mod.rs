@@ -16,7 +16,7 @@ pub(crate) use answers::answer;
 pub(crate) use proof::verify;
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{MISSION_BYTES_MAX, MISSION_EVENTS_MAX, MISSION_LEVEL};
+use redlatch_types::limits::{CHECK_LEVEL, MISSION_BYTES_MAX, MISSION_EVENTS_MAX, MISSION_LEVEL};
 use redlatch_types::records::{
     ActionPayload, ActorKind, ClientIdentityV1, FrozenContractV1, MissionActV1, MissionBasis,
     MissionChange, MissionCommandV1, MissionEventV1, ProposalV1, SovereignActionIntentV1,
@@ -29,7 +29,7 @@ use crate::authority::{Authority, Governance};
 use crate::decide::client::{ClientCheck, EnvelopeFields, check_client, origination};
 use crate::decide::fence::{Target, fence, one_step_per_entry};
 use crate::decide::proof::check_stop_path;
-use crate::decide::{Decision, require};
+use crate::decide::{Decision, ensure, require};
 use crate::planted::Bug;
 
 /// The realm of money, and the beginning of the names of its parts (KSP-G14).
@@ -104,10 +104,6 @@ impl<'a> LiveMission<'a> {
     }
 }
 
-fn ensure(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
-    holds.then_some(()).ok_or(refusal)
-}
-
 impl EnvelopeFields for MissionCommandV1 {
     fn target(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -135,6 +131,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
         MissionActV1::Assign(agent) => assign(&live()?, agent, subject)?,
         MissionActV1::Complete(carry_forward) => close::complete(&live()?, carry_forward)?,
         MissionActV1::Cancel => close::cancel(&live()?)?,
+        MissionActV1::GiveUp(reason) => close::give_up(&live()?, reason)?,
         MissionActV1::Record(count) => return records::confirm(state, command, subject, *count),
     };
     let basis = MissionBasis::Command(origination(command, &subject.subject_id));
@@ -165,12 +162,13 @@ fn live_for<'a>(
             | MissionActV1::Park(..)
             | MissionActV1::Spend(..)
             | MissionActV1::Complete(..)
+            | MissionActV1::GiveUp(..)
             | MissionActV1::Record(..) => false,
         };
     require(may_act, Refusal::Unauthorized, Bug::MissionOfAnybody)?;
     let ends = matches!(
         request.act,
-        MissionActV1::Complete(_) | MissionActV1::Cancel
+        MissionActV1::Complete(_) | MissionActV1::Cancel | MissionActV1::GiveUp(_)
     );
     let has_room = ends || live.mission.head < MISSION_EVENTS_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
@@ -198,6 +196,9 @@ fn recorded(
 /// Reserves an amount before a paid action (KSP-G13).
 fn spend(live: &LiveMission<'_>, amount: u64) -> Result<MissionChange, Refusal> {
     ensure(live.has_slot() && amount > 0, Refusal::WrongState)?;
+    if live.governance.feature_level >= CHECK_LEVEL {
+        check_no_red(live)?;
+    }
     let after = live.mission.spent.checked_add(amount);
     let is_covered = after.is_some_and(|it| it <= live.mission.budget);
     require(is_covered, Refusal::BudgetExceeded, Bug::SpendsTooMuch)?;
@@ -212,14 +213,42 @@ fn assign(
     caller: &ClientIdentityV1,
 ) -> Result<MissionChange, Refusal> {
     if live.mission.agent == caller.subject_id {
-        fence(
-            live.state,
-            Target::Mission(&live.number.id(), &live.mission.agent),
-        )?;
+        check_no_red(live)?;
     }
     check_worker(live.governance, agent)?;
     ensure(live.mission.agent != *agent, Refusal::WrongState)?;
     Ok(MissionChange::Assigned(agent.clone()))
+}
+
+/// Refuses an act of a mission that a RED or a freeze stops.
+fn check_no_red(live: &LiveMission<'_>) -> Result<(), Refusal> {
+    fence(
+        live.state,
+        Target::Mission(&live.number.id(), &live.mission.agent),
+    )
+}
+
+/// Refuses a landing if a RED stops a mission of its proposer that lands on this ref.
+fn check_missions_of(
+    state: &Authority,
+    proposer: &SubjectId,
+    payload: &ActionPayload,
+) -> Result<(), Refusal> {
+    let (Some(land), Some(missions)) = (payload.land(), &state.missions) else {
+        return Ok(());
+    };
+    for (number, mission) in &missions.live {
+        let live = LiveMission::at(state, *number, mission.head)?;
+        let branches = mission.branches.values().map(|it| &it.contract);
+        let mut contracts = mission.scope.steps.iter().chain(branches);
+        if live.governance.feature_level >= CHECK_LEVEL
+            && live.person_of(&mission.agent) == live.person_of(proposer)
+            && contracts.any(|it| it.landing_optional == Some(land.resource.id()))
+        {
+            check_no_red(&live)?;
+        }
+    }
+    Ok(())
 }
 
 /// Refuses a subject that cannot do a mission's work. Gates and runners report about it.
@@ -273,6 +302,7 @@ pub(crate) fn check_proposal(
     }
     let resource = proposal.payload.resource();
     let Some(id) = &proposal.mission_id_optional else {
+        check_missions_of(state, &caller.subject_id, &proposal.payload)?;
         let mut reserved = governance.constitution.mission_refs.iter();
         let needs_mission =
             proposal.payload.land().is_some() && reserved.any(|it| resource.covered_by(it));
@@ -302,6 +332,7 @@ pub(crate) fn check_intent_step(
     state: &Authority,
     intent: &SovereignActionIntentV1,
 ) -> Result<(), Refusal> {
+    check_missions_of(state, &intent.caller_subject_id, &intent.payload)?;
     // A mission that is not open has no intents. One from before the feature level of missions can
     // have the same name.
     let open = mission_of(state, intent).filter(|(it, _)| state.mission_in_slot() == Some(*it));

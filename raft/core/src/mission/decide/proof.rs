@@ -1,10 +1,12 @@
 //! Claims of the agent, and the evidence of runners (KSP-G2). A claim alone proves nothing.
 
+use redlatch_types::limits::CHECK_RECEIPT_BYTES_MAX;
+use redlatch_types::limits::MISSION_EVENTS_MAX;
 use redlatch_types::records::{
     ActorKind, ClaimV1, ContractV1, GateReceiptV1, MissionBasis, MissionChange, NoEvidence,
-    ProofMethod, ReadbackV1,
+    ProofMethod, ReadbackV1, RunnerEvidence,
 };
-use redlatch_types::{Digest, Refusal};
+use redlatch_types::{Digest, Refusal, Signed};
 
 use super::{LiveMission, ensure, recorded};
 use crate::admit::{MissionReading, RunnerStatement};
@@ -22,7 +24,7 @@ pub(super) fn claim(live: &LiveMission<'_>, claim: &ClaimV1) -> Result<MissionCh
     Ok(MissionChange::Claimed(claim.value, claim.used.clone()))
 }
 
-/// Records a runner's evidence if it proves the current contract. The runner reports what it found,
+/// Records a runner's evidence if it proves or refutes the claim. The runner reports what it found,
 /// and this function compares that with the contract and the claim.
 pub(crate) fn verify(state: &Authority, reading: &MissionReading) -> Decision {
     let record = &reading.record;
@@ -42,15 +44,26 @@ pub(crate) fn verify(state: &Authority, reading: &MissionReading) -> Decision {
     require(is_permitted, Refusal::Unauthorized, Bug::AnybodyVerifies)?;
     let is_new = !live.mission.proofs.contains(&Some(statement.digest()));
     require(is_new, Refusal::AlreadySpent, Bug::EvidenceCountsTwice)?;
-    match statement {
+    let change = match statement {
+        RunnerStatement::Receipt(receipt)
+            if matches!(record.evidence, RunnerEvidence::Failure(_)) =>
+        {
+            ensure(
+                position.failure != Some(statement.digest()),
+                Refusal::AlreadySpent,
+            )?;
+            check_failure(&live, &claim.value, receipt)?;
+            MissionChange::Failed(statement.digest())
+        }
         RunnerStatement::Receipt(receipt) => {
             check_receipt(&live, contract, &claim.value, receipt.record())?;
+            MissionChange::Proven(statement.digest())
         }
         RunnerStatement::Readback(readback) => {
             check_readback(&live, contract, &claim.value, readback.record())?;
+            MissionChange::Proven(statement.digest())
         }
-    }
-    let change = MissionChange::Proven(statement.digest());
+    };
     let basis = MissionBasis::Reading(Box::new(record.clone()));
     Ok(recorded(record.mission, record.head, change, basis))
 }
@@ -104,4 +117,26 @@ fn check_readback(
     )?;
     let is_expected = readback.result == contract.expected;
     require(is_expected, Refusal::NotProven, Bug::AnyResultProves)
+}
+
+/// Checks that a receipt says that the claim of this attempt does not hold.
+fn check_failure(
+    live: &LiveMission<'_>,
+    claimed: &Digest,
+    signed: &Signed<GateReceiptV1>,
+) -> Result<(), Refusal> {
+    let receipt = signed.record();
+    let has_room = live.mission.head < MISSION_EVENTS_MAX
+        && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
+    ensure(has_room, Refusal::LimitExceeded)?;
+    let reference = live.mission.receipt_reference(live.number);
+    ensure(
+        reference.is_some_and(|it| receipt.evidence_refs.contains(&it)),
+        Refusal::StaleScope,
+    )?;
+    ensure(
+        receipt.release_candidate_digest == *claimed,
+        Refusal::CandidateMismatch,
+    )?;
+    ensure(receipt.check(claimed).is_err(), Refusal::WrongState)
 }

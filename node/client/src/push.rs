@@ -1,31 +1,21 @@
 //! Pushes to a gated repository, and reads the gate's answer from git's output.
 
-use std::path::Path;
-
 use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
 use redlatch_link::exit::ExitCode;
 use redlatch_types::records::CandidatePushV1;
-use redlatch_types::{Bytes, Envelope, IntentDigest, Name};
+use redlatch_types::{Bytes, Digest, IntentDigest, Scope};
 
+use crate::client::Signer;
+use crate::clone::Remote;
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::{self, Git, GitError, ObjectFormat, ObjectId, Obstacle};
 
-/// The ref under which the gate accepts a commit as candidate.
-pub(super) fn candidate_reference(commit: &ObjectId) -> String {
-    format!("{CANDIDATES}{commit}")
-}
-
-/// The record that a subject signs for each object that it pushes.
-pub(super) fn statement(repository: &Name, object: &ObjectId) -> CandidatePushV1 {
-    CandidatePushV1 {
-        repository: repository.clone(),
-        object: Bytes(object.bytes().to_vec()),
-    }
-}
+/// The subject that signs for a pushed object, and the scope of its signature.
+pub(crate) type Seal<'a> = (&'a Signer, Scope);
 
 /// The object that a ref of the remote repository points to.
-pub(super) fn remote_head(
+pub(crate) fn remote_head(
     git: &Git,
     remote: &str,
     reference: &str,
@@ -59,33 +49,60 @@ fn unreachable(error: GitError) -> Failure {
     }
 }
 
-/// Stores a file as a blob in the source repository.
-pub(super) fn store(git: &Git, file: &Path) -> Result<ObjectId, Failure> {
-    let file = file.canonicalize().map_err(|error| {
-        Failure::new(
-            ExitCode::Error,
-            format!("cannot read {}: {error}", file.display()),
-        )
-    })?;
-    let format = git.format()?;
-    let path = file.to_string_lossy().into_owned();
-    let id = git.line(&["hash-object", "-w", "--no-filters", "--", &path])?;
-    ObjectId::parse(&id, format).ok_or_else(|| GitError::Unreadable("hash-object").into())
+/// Pushes a candidate commit, signed by a subject.
+pub(crate) fn candidate(
+    git: &Git,
+    remote: &Remote,
+    commit: &ObjectId,
+    format: ObjectFormat,
+    seal: Seal<'_>,
+) -> Result<String, Failure> {
+    let reference = format!("{CANDIDATES}{commit}");
+    create_ref_once(git, remote, commit, &reference, seal, format)?;
+    Ok(reference)
+}
+
+/// Pushes a blob to the ref below `folder` that its digest names, signed by a subject.
+pub(crate) fn blob(
+    git: &Git,
+    remote: &Remote,
+    folder: &str,
+    bytes: &[u8],
+    seal: Seal<'_>,
+) -> Result<(), Failure> {
+    let id = git.run_with_input(&["hash-object", "-w", "--no-filters", "--stdin"], bytes)?;
+    let id = hex::decode(id.trim_ascii())
+        .ok()
+        .and_then(|it| ObjectId::of_bytes(&it));
+    let (id, format) = id.ok_or(GitError::Unreadable("hash-object"))?;
+    create_ref_once(
+        git,
+        remote,
+        &id,
+        &format!("{folder}{}", Digest::of(bytes)),
+        seal,
+        format,
+    )
 }
 
 /// Creates a ref unless it exists. These refs never move, so an existing one is already correct.
-pub(super) fn create_ref_once(
+fn create_ref_once(
     git: &Git,
-    remote: &str,
+    remote: &Remote,
     object: &ObjectId,
     reference: &str,
-    sign: impl FnOnce(&ObjectId) -> Envelope,
+    (signer, scope): Seal<'_>,
     format: ObjectFormat,
 ) -> Result<(), Failure> {
+    let statement = CandidatePushV1 {
+        repository: remote.name.clone(),
+        object: Bytes(object.bytes().to_vec()),
+    };
+    let remote = remote.address.as_str();
     if remote_head(git, remote, reference, format)?.as_ref() == Some(object) {
         return Ok(());
     }
-    let option = candidate_option(&sign(object));
+    let option = candidate_option(&signer.seal(scope, &statement));
     let pushed = push(git, remote, &option, object, reference);
     // Another client may have created the ref in the meantime.
     match pushed {
@@ -95,7 +112,7 @@ pub(super) fn create_ref_once(
 }
 
 /// Moves the branch, naming the committed intent that allows it.
-pub(super) fn landing(
+pub(crate) fn landing(
     git: &Git,
     remote: &str,
     commit: &ObjectId,

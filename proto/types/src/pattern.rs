@@ -10,7 +10,7 @@ pub struct BadPattern(pub String);
 
 /// A pattern: `*` matches anything within a name, `**` matches anything, `?` matches one byte of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Pattern {
+pub struct Pattern {
     text: String,
     parts: Vec<Part>,
 }
@@ -38,7 +38,7 @@ impl Pattern {
     ///
     /// # Errors
     /// [`BadPattern`].
-    pub(super) fn new(text: &str) -> Result<Pattern, BadPattern> {
+    pub fn new(text: &str) -> Result<Pattern, BadPattern> {
         let is_invalid = |part: &str| matches!(part, "" | "." | "..");
         if text.split('/').any(is_invalid) {
             return Err(BadPattern(text.to_owned()));
@@ -63,24 +63,24 @@ impl Pattern {
     }
 
     /// The original text.
-    pub(super) fn text(&self) -> &str {
+    pub fn text(&self) -> &str {
         &self.text
     }
 
     /// Whether the pattern matches the whole path.
-    pub(super) fn matches(&self, path: &str) -> bool {
+    pub fn matches(&self, path: &str) -> bool {
         self.after(path).last() == Some(&true)
     }
 
     /// Whether each path that matches below folder `one` also matches below folder `other`. May return false although
     /// it is true.
-    pub(super) fn is_narrower_in(&self, one: &str, other: &str) -> bool {
+    pub fn is_narrower_in(&self, one: &str, other: &str) -> bool {
         let (one, other) = (self.after(one), self.after(other));
         one.iter().zip(&other).all(|(one, other)| !one || *other)
     }
 
     /// Whether every path below `folder` matches. May return false although it is true.
-    pub(super) fn matches_all_in(&self, folder: &str) -> bool {
+    pub fn matches_all_in(&self, folder: &str) -> bool {
         let last = self.parts.len() - 1;
         self.parts[last] == Part::Anything && self.after(folder)[last]
     }

@@ -1,0 +1,250 @@
+//! Makes a development organism for the user's own repository: a gated copy, a named check, and a runner.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use clap::Args;
+use redlatch_client::git::Git;
+use redlatch_client::propose::{CHECK_SECONDS, Check, usual_paths};
+use redlatch_client::{Failure, environment};
+use redlatch_link::exit::ExitCode;
+use redlatch_terminal::output;
+
+use crate::found::init::runner::Sandbox;
+use crate::found::init::{self, Shape};
+use crate::services::binary;
+
+/// The user's repository, and its check.
+#[derive(Args)]
+pub(super) struct Project {
+    /// Make the new organism for a gated copy of this repository, and start a runner for it.
+    #[arg(long, value_name = "PATH_OR_URL", requires = "check")]
+    repo: Option<String>,
+    /// The command that every landing must pass, such as "make test".
+    #[arg(long, value_name = "COMMAND", requires = "repo")]
+    check: Option<String>,
+    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Default: the
+    /// scripts in the command, and the usual settings of make, pytest, npm and cargo.
+    #[arg(long = "check-path", value_name = "PATTERN", requires = "check")]
+    paths: Vec<String>,
+    /// Let the check use the network, for example to install dependencies.
+    #[arg(long, requires = "check")]
+    network: bool,
+}
+
+fn usage(text: impl Into<String>) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+impl Project {
+    /// Creates the organism in an empty folder. After a failure the folder is empty again.
+    ///
+    /// # Errors
+    /// [`Failure`] if the check is invalid, or if the repository cannot be copied.
+    pub(super) fn make(&self, folder: &Path, shape: &Shape) -> Result<(), Failure> {
+        let (Some(repo), Some(command)) = (&self.repo, &self.check) else {
+            return init::make(folder, shape).map(drop);
+        };
+        binary("redlatch-runner")?;
+        let check = Check {
+            repository: shape.repository.to_string(),
+            name: "test".to_owned(),
+            command: command.clone(),
+            refs: Vec::new(),
+            time_limit: CHECK_SECONDS,
+            runners: vec!["runner".to_owned()],
+            paths: if self.paths.is_empty() {
+                usual_paths(command)
+            } else {
+                self.paths.clone()
+            },
+        };
+        let mut shape = shape.clone();
+        shape.checks = vec![check.record().map_err(usage)?];
+        shape.sandbox =
+            Some(self.sandbox(command, &std::path::absolute(folder).unwrap_or_default()));
+        init::make(folder, &shape)?;
+        copy(
+            repo,
+            &folder.join(format!("repositories/{}.git", shape.repository)),
+            folder,
+        )
+        .inspect_err(|_| {
+            let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
+        })?;
+        if !check.paths.is_empty() {
+            output::note(&format!(
+                "persons decide a landing that changes the check: {}",
+                check.paths.join(", ")
+            ));
+        }
+        Ok(())
+    }
+
+    /// Refuses the options for an organism that exists and has no runner service, because they would do nothing.
+    pub(super) fn check_existing(&self, folder: &Path) -> Result<(), Failure> {
+        match self.repo {
+            Some(_) if !folder.join("clients/runner/runner.toml").exists() => Err(usage(format!(
+                "{} is not empty, and --repo needs a new organism",
+                folder.display()
+            ))
+            .hint("choose an empty folder")),
+            Some(_) => {
+                output::note(
+                    "the organism exists and keeps its repository and its check; redlatch propose check changes a check",
+                );
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// A sandbox that has the programs of this user's `PATH`.
+    fn sandbox(&self, command: &str, organism: &Path) -> Sandbox {
+        let home = PathBuf::from(environment::variable("HOME").unwrap_or_default());
+        let folders = std::env::split_paths(&environment::variable("PATH").unwrap_or_default())
+            .collect::<Vec<_>>();
+        let folders: Vec<PathBuf> = folders
+            .into_iter()
+            .filter(|it| it.is_absolute() && it.is_dir())
+            .collect();
+        let path = std::env::join_paths(&folders).unwrap_or_default();
+        let mut sandbox = Sandbox {
+            network: self.network,
+            ..Sandbox::default()
+        };
+        let mut set = |name: &str, value: &OsStr| {
+            sandbox
+                .environment
+                .insert(name.to_owned(), value.to_string_lossy().into_owned())
+        };
+        set("PATH", &path);
+        let mut found: Vec<PathBuf> = folders
+            .iter()
+            .flat_map(|it| installation(it, &home))
+            .collect();
+        for (name, default, parts) in [
+            ("RUSTUP_HOME", ".rustup", &[""][..]),
+            ("PYENV_ROOT", ".pyenv", &[""]),
+            ("CARGO_HOME", ".cargo", &["registry", "git"]),
+        ] {
+            let folder = environment::variable(name).map_or(home.join(default), PathBuf::from);
+            // With the network, cargo fills a home folder of its own.
+            if folder.is_dir() && !(name == "CARGO_HOME" && self.network) {
+                set(name, folder.as_os_str());
+                found.extend(parts.iter().map(|it| folder.join(it)));
+            }
+        }
+        let is_cargo = command.split_whitespace().any(|it| it == "cargo");
+        if is_cargo {
+            set("CARGO_TARGET_DIR", "$HOME/target".as_ref());
+            set("CARGO_NET_OFFLINE", (!self.network).to_string().as_ref());
+        }
+        sandbox.cache = is_cargo || self.network;
+        sandbox.toolchains = outermost(found, |it| {
+            !organism.starts_with(it) && !home.starts_with(it)
+        });
+        sandbox
+    }
+}
+
+/// What the programs in a folder of `PATH` need: the folder, the libraries beside it, and what its links point to.
+fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
+    let with_parent = |folder: &Path| {
+        let is_part = ["bin", "shims"].iter().any(|it| folder.ends_with(it));
+        // These folders also hold credentials.
+        let is_private =
+            |it: &&Path| *it == home || it.ends_with(".cargo") || it.ends_with(".local");
+        match folder.parent().filter(|_| is_part) {
+            Some(parent) if is_private(&parent) => vec![folder.to_owned(), parent.join("lib")],
+            Some(parent) => vec![folder.to_owned(), parent.to_owned()],
+            None => vec![folder.to_owned()],
+        }
+    };
+    // The interpreter of a virtual environment is a link to another installation.
+    let interpreter = folder.join("python3").canonicalize().ok();
+    let other = interpreter
+        .iter()
+        .filter_map(|it| it.parent())
+        .flat_map(with_parent);
+    with_parent(folder).into_iter().chain(other).collect()
+}
+
+/// The existing and allowed folders outside the system's own, without those that lie in another one.
+fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
+    let is_system = |it: &PathBuf| {
+        ["/usr", "/bin", "/sbin", "/lib"]
+            .iter()
+            .any(|system| it.starts_with(system))
+    };
+    let plain = folders
+        .iter()
+        .map(|it| it.components().collect::<PathBuf>());
+    let folders: BTreeSet<PathBuf> = plain
+        .filter(|it| it.exists() && !is_system(it) && is_allowed(it))
+        .collect();
+    let is_outermost = |it: &&PathBuf| !it.ancestors().skip(1).any(|above| folders.contains(above));
+    folders.iter().filter(is_outermost).cloned().collect()
+}
+
+/// Copies the branches and tags of a repository, and installs the gate in the copy.
+fn copy(repo: &str, gated: &Path, organism: &Path) -> Result<(), Failure> {
+    let (git, gated) = (Git::in_folder(Path::new(".")), gated.display().to_string());
+    git.for_remote().run(&[
+        "clone",
+        "-q",
+        "--bare",
+        "--no-local",
+        "--template=",
+        "--end-of-options",
+        repo,
+        &gated,
+    ])?;
+    if Git::of_directory(Path::new(&gated)).line(&["rev-parse", "--is-shallow-repository"])?
+        == "true"
+    {
+        return Err(
+            usage(format!("{repo} is a shallow clone")).hint("run git fetch --unshallow in it")
+        );
+    }
+    let mut install = Command::new(binary("redlatch")?);
+    install
+        .env_remove("REDLATCH_CONFIG")
+        .arg("--dir")
+        .arg(organism)
+        .args(["gate", "install", "--repo", &gated]);
+    let failed =
+        |what: String| Failure::new(ExitCode::Error, format!("cannot install the gate: {what}"));
+    let output = install
+        .output()
+        .map_err(|error| failed(error.to_string()))?;
+    output
+        .status
+        .success()
+        .then_some(())
+        .ok_or_else(|| failed(String::from_utf8_lossy(&output.stderr).into_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_whole_installations_but_no_folder_with_credentials() {
+        let home = tempfile::tempdir().expect("a folder");
+        let inside = |name: &str| home.path().join(name);
+        let path = [".cargo/bin", ".local/bin", "venv/bin", "venv/tools", "bin"].map(inside);
+        path.iter()
+            .for_each(|it| std::fs::create_dir_all(it).expect("made"));
+        let found = path
+            .iter()
+            .flat_map(|it| installation(it, home.path()))
+            .chain(["/usr/bin".into()]);
+        assert_eq!(
+            outermost(found.collect(), |_| true),
+            [".cargo/bin", ".local/bin", "bin", "venv"].map(inside)
+        );
+    }
+}

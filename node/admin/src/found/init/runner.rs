@@ -1,0 +1,58 @@
+//! The configuration file of a runner service: `runner.toml`. Missing keys get the runner's default.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use redlatch_client::ClientConfig;
+use redlatch_client::config::RepositoryAddress;
+use redlatch_link::transport::Tls;
+use serde::{Deserialize, Serialize};
+
+/// A runner's configuration file.
+#[derive(Serialize)]
+pub(crate) struct RunnerToml {
+    data: PathBuf,
+    genesis: PathBuf,
+    policy: PathBuf,
+    signing_key: PathBuf,
+    nodes: BTreeMap<String, String>,
+    repositories: BTreeMap<String, RepositoryAddress>,
+    sandbox: Sandbox,
+    listen: Listen,
+    tls: Tls,
+}
+
+#[derive(Serialize)]
+struct Listen {
+    diagnostics: SocketAddr,
+}
+
+/// What a check sees.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct Sandbox {
+    pub(crate) toolchains: Vec<PathBuf>,
+    pub(crate) network: bool,
+    pub(crate) cache: bool,
+    pub(crate) environment: BTreeMap<String, String>,
+}
+
+/// Configures the service of the runner that has this client.
+pub(crate) fn config(
+    client: ClientConfig,
+    sandbox: Sandbox,
+    diagnostics: SocketAddr,
+) -> RunnerToml {
+    RunnerToml {
+        data: client.state,
+        genesis: client.genesis,
+        policy: client.policy,
+        signing_key: client.signing_key,
+        nodes: client.nodes,
+        repositories: client.repositories,
+        sandbox,
+        listen: Listen { diagnostics },
+        tls: client.tls,
+    }
+}

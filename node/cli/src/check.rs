@@ -1,0 +1,98 @@
+//! `redlatch check`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use redlatch_client::answer::{CheckTry, CommitChecks};
+use redlatch_client::checks::CheckedCommit;
+use redlatch_client::escape;
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::{Digest, Name};
+
+/// The named checks of a commit.
+#[derive(Subcommand)]
+pub(crate) enum CheckCommand {
+    /// List all tries of the checks of a commit.
+    Show(Commit),
+    /// Print the log of a check.
+    Log {
+        /// Digest of the log. Default: the last failed try of the commit, or else its last try.
+        digest: Option<Digest>,
+        #[command(flatten)]
+        of: Commit,
+    },
+}
+
+/// A commit, and its repository.
+#[derive(Args)]
+pub(crate) struct Commit {
+    /// The commit: its full id, or a name in the current clone.
+    #[arg(long, value_name = "COMMIT", default_value = "HEAD")]
+    commit: String,
+    /// The repository's name in grants. Not needed if the clone tells it, or if the subject may use only one.
+    #[arg(long, value_name = "NAME")]
+    repository: Option<Name>,
+    /// Path or URL of the gated repository. Default: the one in the configuration, or else the clone's remote.
+    #[arg(long, value_name = "URL_OR_PATH")]
+    repo: Option<String>,
+}
+
+impl From<Commit> for CheckedCommit {
+    fn from(it: Commit) -> CheckedCommit {
+        CheckedCommit {
+            commit: it.commit,
+            repository: it.repository,
+            repo: it.repo.unwrap_or_default(),
+            source: PathBuf::from("."),
+        }
+    }
+}
+
+pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
+    let client = common.client("agent")?;
+    match command {
+        CheckCommand::Show(of) => common.print(&client.checks(&of.into()).await?, table),
+        CheckCommand::Log { digest, of } => {
+            let answer = client.check_log(&of.into(), digest).await?;
+            common.print(&answer, |it| {
+                it.log
+                    .lines()
+                    .map(|line| escape::line(&line.replace('\t', "    ")) + "\n")
+                    .collect()
+            })
+        }
+    }
+}
+
+fn table(answer: &CommitChecks) -> String {
+    if answer.tries.is_empty() {
+        return format!(
+            "no check has run on {}; redlatch land requests them\n",
+            answer.commit
+        );
+    }
+    let row = |it: &CheckTry| {
+        let (runner, log) = (
+            it.runner.clone().unwrap_or_default(),
+            it.log_digest.clone().unwrap_or_default(),
+        );
+        vec![
+            it.check.clone(),
+            it.number.to_string(),
+            it.state.clone(),
+            runner,
+            log,
+            it.findings.join("; "),
+        ]
+    };
+    let rows: Vec<Vec<String>> = answer.tries.iter().map(row).collect();
+    let more = if answer.is_cut {
+        "the commit has more tries than these\n"
+    } else {
+        ""
+    };
+    output::table(
+        &["CHECK", "TRY", "STATE", "RUNNER", "LOG", "FINDINGS"],
+        &rows,
+    ) + more
+}

@@ -1,0 +1,269 @@
+//! Runs a command in the sandbox of a runner service, and stores its log in the gated repository.
+
+use std::path::Path;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use redlatch_gate::push::{EVIDENCE, LOGS};
+use redlatch_link::world;
+use redlatch_types::records::{GateReceiptV1, Text, candidate_digest};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope};
+use tempfile::TempDir;
+
+use super::{Attest, CommandEnd, Run, checkout, failed, findings, lacks, receipt, source};
+use crate::clone::Remote;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, ObjectFormat, ObjectId};
+use crate::progress::Reporter;
+use crate::push::{self, Seal};
+
+/// Most bytes of a list of files.
+const LIST_BYTES_MAX: u64 = 64 << 20;
+/// How long git may take for such a list.
+const LIST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs commands that are not trusted.
+pub trait Sandbox: Send + Sync {
+    /// The folder for checkouts.
+    fn folder(&self) -> &Path;
+
+    /// Most bytes that the files of a commit may have.
+    fn disk_bytes_max(&self) -> u64;
+
+    /// Runs a command to its end. Dropping the future ends all its processes.
+    fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>>;
+}
+
+/// A command, and its checkout.
+#[derive(Clone, Copy, Debug)]
+pub struct Task<'a> {
+    /// The checkout. The command gets a copy.
+    pub tree: &'a Path,
+    /// One line for `/bin/sh`.
+    pub command: &'a str,
+    /// How long it may run.
+    pub time_limit: Duration,
+    /// What it may keep.
+    pub cache: Cache,
+}
+
+/// How a command uses the cache with this key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cache {
+    /// It begins with nothing.
+    None,
+    /// It gets a copy, which is thrown away.
+    Copy(Digest),
+    /// It gets a copy, which becomes the cache if the command passes. Only for a commit that has landed.
+    Fill(Digest),
+}
+
+/// How a command has ended.
+#[derive(Debug)]
+pub struct TaskEnd {
+    /// Its exit status, or the limit at which it was stopped.
+    pub status: Result<ExitStatus, String>,
+    /// Its output, cut to the size that a gate accepts.
+    pub log: Vec<u8>,
+    /// Digest of its variables.
+    pub environment: Digest,
+}
+
+/// A new clone for one commit.
+pub(crate) struct Workspace<'a> {
+    sandbox: &'a dyn Sandbox,
+    attest: &'a Attest,
+    remote: Remote,
+    git: Git,
+    commit: (ObjectId, ObjectFormat),
+    /// Why the repository, which answers, does not give the commit.
+    unfetched: Option<String>,
+    _folder: TempDir,
+}
+
+impl<'a> Workspace<'a> {
+    /// Fetches the commit. A commit that cannot be fetched is a result of its check.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not answer. Another runner may reach it.
+    pub(crate) fn fetch(
+        sandbox: &'a dyn Sandbox,
+        attest: &'a Attest,
+    ) -> Result<Workspace<'a>, Failure> {
+        let name = attest
+            .repository
+            .clone()
+            .ok_or_else(|| usage("the repository has no name"))?;
+        let (id, format) = source::commit(&attest.commit, &attest.repo, &Reporter::default())?;
+        let folder = tempfile::tempdir_in(sandbox.folder())
+            .map_err(|error| failed("make a folder", &error))?;
+        let unfetched = checkout::fetched(
+            folder.path(),
+            &attest.repo,
+            &id,
+            format,
+            &Reporter::default(),
+        )
+        .err();
+        if unfetched.is_some() {
+            source::refs(&attest.repo, &["HEAD".to_owned()])?;
+        }
+        Ok(Workspace {
+            sandbox,
+            attest,
+            remote: Remote {
+                name,
+                address: attest.repo.clone(),
+            },
+            git: Git::in_folder(&folder.path().join("tree")),
+            commit: (id, format),
+            unfetched: unfetched.map(|it| it.text),
+            _folder: folder,
+        })
+    }
+
+    /// The paths in which the commit differs from another one, or from the empty tree.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository lacks the other commit, or if there are too many paths.
+    pub(crate) async fn paths_against(&self, base: &Bytes) -> Result<Vec<String>, Failure> {
+        let (id, format) = &self.commit;
+        let base = match ObjectId::of_bytes(&base.0) {
+            Some((base, _)) if self.git.resolve(&base.to_string(), *format).is_ok() => {
+                base.to_string()
+            }
+            Some((base, _)) => {
+                checkout::fetch(
+                    self.git.folder(),
+                    &self.attest.repo,
+                    &base,
+                    &Reporter::default(),
+                )?;
+                base.to_string()
+            }
+            None => hex::encode(format.id_of("tree", b"").unwrap_or_default()),
+        };
+        let arguments = [
+            "diff-tree",
+            "-r",
+            "-z",
+            "--name-only",
+            "--no-renames",
+            &base,
+            &id.to_string(),
+        ];
+        Ok(self
+            .list(&arguments)
+            .await?
+            .split_terminator('\0')
+            .map(str::to_owned)
+            .collect())
+    }
+
+    async fn list(&self, arguments: &[&str]) -> Result<String, Failure> {
+        if let Some(reason) = &self.unfetched {
+            return Err(usage(reason));
+        }
+        match self
+            .git
+            .run_limited(arguments, LIST_BYTES_MAX, LIST_TIMEOUT)
+            .await?
+        {
+            (_, true) => Err(usage("the commit has too many files")),
+            (listed, false) => Ok(String::from_utf8_lossy(&listed).into_owned()),
+        }
+    }
+
+    /// Checks out the commit, if it contains `landed` and is not too large.
+    async fn check_out(&self, landed: Option<&Bytes>) -> Result<(), Failure> {
+        let (id, format) = &self.commit;
+        let listed = self
+            .list(&["ls-tree", "-r", "-z", "-l", &id.to_string()])
+            .await?;
+        lacks(&self.git, id, landed).map_or(Ok(()), |it| Err(usage(&it)))?;
+        let sizes = listed
+            .split('\0')
+            .filter_map(|it| it.split_whitespace().nth(3)?.parse::<u64>().ok());
+        let (bytes, limit) = (
+            sizes.fold(0, u64::saturating_add),
+            self.sandbox.disk_bytes_max(),
+        );
+        if bytes > limit {
+            return Err(usage(&format!(
+                "the files of the commit have {bytes} bytes, but the limit is {limit}"
+            )));
+        }
+        checkout::check_out(&self.git, id, *format)
+    }
+
+    /// Runs the command, unless `obstacle` says why it cannot run. Returns the unsigned receipt, and the log.
+    ///
+    /// # Errors
+    /// [`Failure`] if the sandbox does not work.
+    pub(crate) async fn run(
+        &self,
+        landed: Option<&Bytes>,
+        obstacle: Option<Failure>,
+        cache: Cache,
+    ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+        let attest = self.attest;
+        let obstacle =
+            obstacle.or(super::pipes::self_checking(&attest.command, Path::new("")).err());
+        let obstacle = match obstacle {
+            None => self.check_out(landed).await.err(),
+            some => some,
+        };
+        let run = match obstacle {
+            Some(failure) => Run::prevented(failure.text),
+            None => {
+                let started_at = world::now_unix_ms();
+                let time_limit = Duration::from_secs(attest.time_limit);
+                let task = Task {
+                    tree: self.git.folder(),
+                    command: &attest.command,
+                    time_limit,
+                    cache,
+                };
+                let TaskEnd {
+                    status,
+                    log,
+                    environment,
+                } = self.sandbox.run(task).await?;
+                let end = status.map_or_else(CommandEnd::Stopped, CommandEnd::Exit);
+                Run {
+                    end,
+                    started_at,
+                    ended_at: world::now_unix_ms().max(started_at),
+                    environment,
+                    log,
+                }
+            }
+        };
+        let candidate = candidate_digest(&self.remote.name, &Bytes(self.commit.0.bytes().to_vec()));
+        let receipt = receipt(
+            attest,
+            Text::lossy(&attest.command),
+            candidate,
+            findings(&run, None),
+            run.environment,
+        );
+        Ok((receipt, run.log))
+    }
+
+    /// Pushes a log to the gate.
+    pub(crate) fn push_log(&self, log: &[u8], seal: Seal<'_>) -> Result<(), Failure> {
+        push::blob(&self.git, &self.remote, LOGS, log, seal)
+    }
+
+    /// Pushes a receipt to the gate, from which verifiers fetch it.
+    pub(crate) fn push_receipt(&self, receipt: &Envelope, seal: Seal<'_>) -> Result<(), Failure> {
+        push::blob(
+            &self.git,
+            &self.remote,
+            EVIDENCE,
+            &receipt.to_canonical(),
+            seal,
+        )
+    }
+}

@@ -1,0 +1,210 @@
+//! Shows the named checks of a commit, and reads their logs.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
+use redlatch_link::exit::ExitCode;
+use redlatch_types::records::{GateReceiptV1, Text, candidate_digest};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
+
+use crate::answer::{CheckLog, CheckTry, CommitChecks, Decimal};
+use crate::attest::{checkout, source};
+use crate::client::Client;
+use crate::clone::{self, Remote};
+use crate::escape;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, GitError, ObjectId};
+use crate::progress::Reporter;
+
+/// How many lines of a log a failure shows.
+const END_LINES: usize = 30;
+/// How many characters of each line.
+const LINE_CHARS_MAX: usize = 300;
+/// How long git may take to print a log that it has.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Which commit's checks to look at.
+#[derive(Clone, Debug)]
+pub struct CheckedCommit {
+    /// Its full id, or a name in `source`.
+    pub commit: String,
+    /// The repository's name in grants. Not needed if the clone tells it, or if the subject may use only one.
+    pub repository: Option<Name>,
+    /// Path or URL of the gated repository. If empty, the configuration or the remote of `source` says it.
+    pub repo: String,
+    /// A clone, or any folder.
+    pub source: PathBuf,
+}
+
+impl Client {
+    /// All tries of the named checks of a commit, as the leader lists them.
+    ///
+    /// # Errors
+    /// [`Failure`] if the commit or its repository is unknown, or if no leader answers.
+    pub async fn checks(&self, of: &CheckedCommit) -> Result<CommitChecks, Failure> {
+        let client = &self.for_call().await?;
+        let (signer, in_force) = client.signer().await?;
+        let git = Git::in_folder(&of.source);
+
+        let name = Remote::name(&signer, &in_force, &git, of.repository.as_ref(), &of.repo)?;
+        let (commit, _) = source::commit(
+            &of.commit,
+            &of.source.to_string_lossy(),
+            &Reporter::default(),
+        )?;
+        let candidate = candidate_digest(&name, &Bytes(commit.bytes().to_vec()));
+        let listed = client
+            .ask(async |left| client.nodes.checks(candidate, left).await)
+            .await?;
+
+        let mut tries: Vec<CheckTry> = Vec::new();
+        let mut add =
+            |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
+                let found = receipt.map(|it| it.verdict_and_findings);
+                tries.push(CheckTry {
+                    number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
+                    check,
+                    state,
+                    runner: Some(runner).filter(|it| !it.is_empty()),
+                    findings: found
+                        .iter()
+                        .flat_map(|it| &it.findings)
+                        .map(Text::to_string)
+                        .collect(),
+                    log_digest: found.map(|it| it.log_digest.to_string()),
+                });
+            };
+        for result in listed.results {
+            if let Some(it) = receipt_in(&result.receipt) {
+                add(
+                    it.gate_id.to_string(),
+                    it.verdict_and_findings.verdict.to_string(),
+                    result.runner,
+                    Some(it),
+                );
+            }
+        }
+        for job in listed
+            .jobs
+            .into_iter()
+            .filter(|it| matches!(it.state.as_str(), "waiting" | "running"))
+        {
+            add(job.name, job.state, job.runner, None);
+        }
+        Ok(CommitChecks {
+            repository: name.to_string(),
+            commit: commit.to_string(),
+            tries,
+            is_cut: listed.is_cut,
+        })
+    }
+
+    /// The log with this digest, or else that of the commit's last failed try, or else of its last try.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no such log, or if its bytes do not have its digest.
+    pub async fn check_log(
+        &self,
+        of: &CheckedCommit,
+        digest: Option<Digest>,
+    ) -> Result<CheckLog, Failure> {
+        let digest = match digest {
+            Some(digest) => digest,
+            None => {
+                let tries = self.checks(of).await?.tries;
+                let ended = tries.iter().filter_map(|it| {
+                    Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?))
+                });
+                let (_, digest) =
+                    ended
+                        .max_by_key(|(has_failed, _)| *has_failed)
+                        .ok_or_else(|| {
+                            usage("no check of this commit has ended")
+                                .hint("redlatch land requests the checks")
+                        })?;
+                digest
+            }
+        };
+        let client = &self.for_call().await?;
+        let (signer, in_force) = client.signer().await?;
+        let git = Git::in_folder(&of.source);
+        let remote = Remote::find(
+            client,
+            (&signer, &in_force),
+            &git,
+            of.repository.as_ref(),
+            &of.repo,
+        )?;
+        let bytes = read_log(&git, &remote.address, &digest).await?;
+        Ok(CheckLog {
+            log_digest: digest.to_string(),
+            log: String::from_utf8_lossy(&bytes).into_owned(),
+        })
+    }
+}
+
+/// The receipt in the bytes of an envelope, if its signature holds.
+pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
+    let signed = Envelope::from_canonical(bytes)
+        .ok()?
+        .open::<GateReceiptV1>()
+        .ok()?;
+    Some(signed.record().clone())
+}
+
+/// Fetches a log from a gated repository, and checks it against its digest. `git` knows the names of remotes.
+pub(crate) async fn read_log(
+    git: &Git,
+    address: &str,
+    digest: &Digest,
+) -> Result<Vec<u8>, Failure> {
+    let unusable = |what: &str| Failure::new(ExitCode::Error, format!("the log {digest} {what}"));
+    let reference = format!("{LOGS}{digest}");
+    let listed = git
+        .for_remote()
+        .line(&["ls-remote", "--end-of-options", address, &reference])?;
+    let id = listed
+        .split('\t')
+        .next()
+        .and_then(|it| hex::decode(it).ok());
+    let (id, format) = id.and_then(|it| ObjectId::of_bytes(&it)).ok_or_else(|| {
+        unusable("is not in the repository").hint("redlatch check show lists the logs of a commit")
+    })?;
+    let folder = tempfile::tempdir().map_err(GitError::Start)?;
+    let own = Git::init(folder.path(), format)?;
+    let url = clone::url(git, address);
+    let near = git.folder().join(&url);
+    let url = if Path::exists(&near) {
+        near.to_string_lossy().into_owned()
+    } else {
+        url
+    };
+    checkout::fetch(folder.path(), &url, &id, &Reporter::default())?;
+    let (bytes, _) = own
+        .run_limited(
+            &["cat-file", "blob", &id.to_string()],
+            LOG_BYTES_MAX + 1,
+            READ_TIMEOUT,
+        )
+        .await?;
+    match Digest::of(&bytes) == *digest {
+        true => Ok(bytes),
+        false => Err(unusable(
+            "is cut or changed: its content does not match its digest",
+        )),
+    }
+}
+
+/// The last lines of a log. Each begins with a line break and a bar, so that none can pass for a line of redlatch.
+pub(crate) fn log_end(log: &[u8]) -> String {
+    let text = String::from_utf8_lossy(log);
+    let lines: Vec<&str> = text.trim_end().lines().collect();
+    let shown = lines[lines.len().saturating_sub(END_LINES)..]
+        .iter()
+        .map(|line| {
+            let line: String = line.chars().take(LINE_CHARS_MAX).collect();
+            format!("\n  | {}", escape::line(&line.replace('\t', "    ")))
+        });
+    shown.collect()
+}

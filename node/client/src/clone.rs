@@ -1,0 +1,134 @@
+//! Finds the gated repository and its branch from the clone in which a command runs.
+
+use redlatch_types::Name;
+use redlatch_types::records::ORGANISM_REALM;
+
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, usage};
+use crate::git::Git;
+use crate::in_force::{InForce, repository_at};
+
+/// A gated repository.
+pub(crate) struct Remote {
+    /// Its name in grants.
+    pub(crate) name: Name,
+    /// Its path or URL, or the name of a remote of the clone.
+    pub(crate) address: String,
+}
+
+impl Remote {
+    /// Completes what the caller has named. The address is the configured one, or else the remote of the current branch,
+    /// or else `origin`, or else the one that persons have added.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no such repository, or more than one.
+    pub(crate) fn find(
+        client: &Client,
+        (signer, in_force): (&Signer, &InForce),
+        git: &Git,
+        name: Option<&Name>,
+        address: &str,
+    ) -> Result<Remote, Failure> {
+        let name = Remote::name(signer, in_force, git, name, address)?;
+        let given = Some(address.to_owned()).filter(|it| !it.is_empty());
+        let configured = || Some(client.config().address_of(name.as_str())?.to_owned());
+        let added = || {
+            Some(
+                in_force
+                    .repositories
+                    .iter()
+                    .find(|it| it.name == name)?
+                    .url
+                    .to_string(),
+            )
+        };
+        let address = given
+            .or_else(configured)
+            .or_else(|| remote_of(git))
+            .or_else(added)
+            .ok_or_else(|| {
+                usage(&format!("cannot tell where the repository {name} is"))
+                    .hint("run this command in a clone of it, or name it with --repo")
+            })?;
+        Ok(Remote { name, address })
+    }
+
+    /// Like [`Remote::find`], for the name alone.
+    pub(crate) fn name(
+        signer: &Signer,
+        in_force: &InForce,
+        git: &Git,
+        name: Option<&Name>,
+        address: &str,
+    ) -> Result<Name, Failure> {
+        let scopes = signer
+            .subject
+            .scopes
+            .iter()
+            .filter(|it| it.as_str() != ORGANISM_REALM);
+        let scopes: Vec<Name> = scopes.cloned().collect();
+        match (name, &scopes[..]) {
+            (Some(name), _) | (None, [name]) => Ok(name.clone()),
+            (None, []) => Err(signer.no_repository()),
+            (None, scopes) => {
+                let address = Some(address.to_owned())
+                    .filter(|it| !it.is_empty())
+                    .or_else(|| remote_of(git));
+                let found = address
+                    .and_then(|it| repository_at(&url(git, &it), &in_force.repositories, scopes));
+                found.cloned().ok_or_else(|| {
+                    usage("this subject may use several repositories: choose one with --repository")
+                })
+            }
+        }
+    }
+}
+
+/// The remote of the current branch, or else `origin`. `None` if the clone has neither.
+fn remote_of(git: &Git) -> Option<String> {
+    let remote = upstream(git, "remotename")
+        .filter(|it| it != ".")
+        .unwrap_or("origin".to_owned());
+    (url(git, &remote) != remote).then_some(remote)
+}
+
+/// The path or URL that git uses for an address.
+pub(crate) fn url(git: &Git, address: &str) -> String {
+    let expanded = git
+        .for_remote()
+        .line(&["ls-remote", "--get-url", "--end-of-options", address]);
+    expanded.unwrap_or_else(|_| address.to_owned())
+}
+
+/// The branch that the current one follows, or else the default branch of the repository.
+///
+/// # Errors
+/// [`Failure`] if the repository cannot be read, or has no default branch.
+pub(crate) fn branch(git: &Git, address: &str) -> Result<String, Failure> {
+    let arguments = ["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
+    let followed = upstream(git, "remoteref");
+    let listed = git
+        .for_remote()
+        .line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;
+    // The clone may follow a branch that only another remote has.
+    let exists = |name: &String| listed.lines().any(|it| it.ends_with(&format!("\t{name}")));
+    let default = listed
+        .lines()
+        .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
+    let found = followed.filter(exists).or(default.map(str::to_owned));
+    found.ok_or_else(|| {
+        usage("the repository has no default branch yet")
+            .hint("name the branch with --ref, such as --ref main")
+    })
+}
+
+/// A field of the upstream of the current branch.
+fn upstream(git: &Git, field: &str) -> Option<String> {
+    let branch = git.line(&["symbolic-ref", "--quiet", "HEAD"]).ok()?;
+    let value = git.line(&[
+        "for-each-ref",
+        &format!("--format=%(upstream:{field})"),
+        &branch,
+    ]);
+    value.ok().filter(|it| !it.is_empty())
+}

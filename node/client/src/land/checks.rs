@@ -1,0 +1,330 @@
+//! Requests the named checks of a landing, and collects their receipts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1;
+use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
+use redlatch_types::records::{BaseV1, CheckRequestV1, CheckV1, GitRef, Text};
+use redlatch_types::{Bytes, Digest, Name, Refusal};
+
+use super::Plan;
+use super::evidence::Evidence;
+use crate::checks::{log_end, read_log, receipt_in};
+use crate::client::request::Request;
+use crate::client::{Client, Signer};
+use crate::failure::{Failure, refused, usage};
+use crate::in_force::InForce;
+use crate::intent::cause::{BRANCH_MOVED, Cause, STOPPED};
+use crate::progress::Progress;
+
+/// Pause between two questions about the checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a landing waits while no runner asks for work, or no node answers.
+const OUTAGE_WAIT: Duration = Duration::from_secs(30);
+/// How often a check that takes long is reported again.
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a request is valid, in state time.
+const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
+/// Most branches from which a new branch may have begun.
+const BRANCHES_MAX: usize = 64;
+
+/// The passed checks of a landing.
+#[derive(Default)]
+pub(super) struct Checked {
+    pub(super) base: Option<BaseV1>,
+    pub(super) evidence: Vec<Evidence>,
+    /// Whether persons decide, because a check is waived or redefined.
+    pub(super) is_for_persons: bool,
+}
+
+/// Gets the checks of one landing run.
+struct Collector<'a> {
+    client: &'a Client,
+    signer: &'a Signer,
+    plan: &'a Plan<'a>,
+    /// The checks without a passed receipt.
+    open: Vec<(&'a CheckV1, CheckRequestV1)>,
+    /// What was last reported about each check, and when.
+    reported: BTreeMap<Name, (String, Monotonic)>,
+    checked: Checked,
+}
+
+/// Waits until each required check has passed.
+///
+/// # Errors
+/// [`Failure`] with the end of the log, as soon as one check has failed.
+pub(super) async fn collect(
+    client: &Client,
+    signer: &Signer,
+    in_force: &InForce,
+    plan: &Plan<'_>,
+) -> Result<Checked, Failure> {
+    let required: Vec<&CheckV1> = in_force
+        .constitution
+        .checks_of(&plan.land.resource)
+        .collect();
+    if let Some(name) = plan
+        .waived
+        .iter()
+        .find(|name| required.iter().all(|it| it.name != **name))
+    {
+        return Err(usage(&format!(
+            "--waive: {} needs no check named {name}",
+            plan.land.resource.reference
+        ))
+        .hint("redlatch constitution lists the checks"));
+    }
+    let base = match plan.land.old.0.is_empty() && in_force.feature_level >= CHECK_LEVEL {
+        true => base(client, plan, &required).await?,
+        false => None,
+    };
+    let request = |check: &CheckV1| CheckRequestV1 {
+        land: plan.land.clone(),
+        base_optional: base.clone(),
+        definition_digest: check.digest(),
+    };
+    let unwaived = required
+        .into_iter()
+        .filter(|it| !plan.waived.contains(&it.name));
+    let open = unwaived.map(|it| (it, request(it))).collect();
+    let checked = Checked {
+        base,
+        evidence: Vec::new(),
+        is_for_persons: !plan.waived.is_empty(),
+    };
+    Collector {
+        client,
+        signer,
+        plan,
+        open,
+        reported: BTreeMap::new(),
+        checked,
+    }
+    .run()
+    .await
+}
+
+/// The nearest branch from which a new branch may begin: the journal knows its head, and it needs the same checks.
+async fn base(
+    client: &Client,
+    plan: &Plan<'_>,
+    required: &[&CheckV1],
+) -> Result<Option<BaseV1>, Failure> {
+    let listed =
+        plan.git
+            .for_remote()
+            .line(&["ls-remote", "--heads", "--end-of-options", plan.remote])?;
+    let branches = listed.lines().filter_map(|line| {
+        let (head, name) = line.split_once('\t')?;
+        let branch = GitRef {
+            repository: plan.land.resource.repository.clone(),
+            reference: Text::new(name).ok()?,
+        };
+        required
+            .iter()
+            .all(|it| it.covers(&branch))
+            .then_some((head, branch))
+    });
+    // The clone may lack a head. Such a branch comes last.
+    let distance = |head: &str| {
+        let count = plan
+            .git
+            .line(&["rev-list", "--count", &format!("{head}..{}", plan.commit)]);
+        count
+            .ok()
+            .and_then(|it| it.parse().ok())
+            .unwrap_or(u64::MAX)
+    };
+    let mut branches: Vec<_> = branches
+        .take(BRANCHES_MAX)
+        .map(|(head, it)| (distance(head), it))
+        .collect();
+    branches.sort();
+    for (_, branch) in branches {
+        let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
+        match state.await?.head {
+            Some(head) if !head.is_empty() => {
+                return Ok(Some(BaseV1 {
+                    reference: branch.reference,
+                    head: Bytes(head),
+                }));
+            }
+            // Without checks, verifiers find the default branch by themselves.
+            _ if required.is_empty() => break,
+            _ => {}
+        }
+    }
+    Ok(None)
+}
+
+impl Collector<'_> {
+    async fn run(mut self) -> Result<Checked, Failure> {
+        for (_, request) in &self.open {
+            self.request(request).await?;
+        }
+        let (started, candidate) = (Monotonic::now(), self.plan.land.candidate_digest());
+        let mut served_at = started;
+        while let Some((check, _)) = self.open.first().cloned() {
+            self.client.restart_deadline();
+            let listed = self
+                .client
+                .ask(async |left| self.client.nodes.checks(candidate, left).await)
+                .await;
+            let unserved = match &listed {
+                Ok(listed) => self.advance(listed).await?,
+                Err(_) => Some(check),
+            };
+            if self.open.is_empty() {
+                break;
+            }
+            match unserved {
+                None => served_at = Monotonic::now(),
+                Some(check) if served_at.elapsed() >= self.plan.wait.unwrap_or(OUTAGE_WAIT) => {
+                    listed?;
+                    return Err(no_runner(check));
+                }
+                Some(_) => {}
+            }
+            if self.plan.wait.is_some_and(|it| started.elapsed() >= it) && unserved.is_none() {
+                let text = format!(
+                    "unavailable: check {} has not ended within --wait",
+                    check.name
+                );
+                return Err(Failure::new(ExitCode::Unavailable, text)
+                    .hint("the check goes on: run this command again"));
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+        Ok(self.checked)
+    }
+
+    async fn request(&self, check: &CheckRequestV1) -> Result<(), Failure> {
+        let request = Request::unrepeatable();
+        let command = |stamp: &_| self.signer.request_check(stamp, &request, check);
+        let submitted = self
+            .client
+            .submit_stamped(self.signer, &request, COMMAND_TTL_MS, command);
+        submitted
+            .await?
+            .accepted()
+            .map(drop)
+            .map_err(refused_request)
+    }
+
+    /// Takes the new results. Returns a check for which no runner asks.
+    async fn advance<'b>(
+        &mut self,
+        listed: &v1::ChecksResponse,
+    ) -> Result<Option<&'b CheckV1>, Failure>
+    where
+        Self: 'b,
+    {
+        let mut unserved = None;
+        for (check, request) in std::mem::take(&mut self.open) {
+            let job = listed.jobs.iter().find(|it| it.id == request.job_id().0);
+            let Some(job) = job.filter(|it| it.state != "void") else {
+                // The refusal says why the job has ended.
+                self.request(&request).await?;
+                self.open.push((check, request));
+                continue;
+            };
+            if let Ok(stop) = job.stopped_by.parse() {
+                return Err(refused_request(stop));
+            }
+            let results = listed
+                .results
+                .iter()
+                .filter_map(|it| receipt_in(&it.receipt));
+            let tries = results.filter(|it| it.gate_id == check.name).count();
+            let Some(receipt) = receipt_in(&job.receipt) else {
+                unserved = unserved.or((!job.has_runner).then_some(check));
+                self.report(check, job);
+                self.open.push((check, request));
+                continue;
+            };
+            let found = &receipt.verdict_and_findings;
+            let seconds = found
+                .ended_at_clock
+                .saturating_sub(found.started_at_clock)
+                .div_ceil(1_000);
+            let again = if tries > 1 {
+                format!(", try {tries} of this commit")
+            } else {
+                String::new()
+            };
+            let sentences: Vec<&str> = found.findings.iter().map(Text::as_str).collect();
+            let result = format!(
+                "on {} after {seconds} s{again}: {}",
+                job.runner,
+                sentences.join("; ")
+            );
+            if job.state != "passed" {
+                return Err(self.failed(check, &result, &found.log_digest).await);
+            }
+            self.client.report(Progress::Check(
+                check.name.clone(),
+                crate::escape::line(&format!("passed {result}")),
+            ));
+            self.checked.is_for_persons |= receipt.check_optional.is_some_and(|it| it.is_redefined);
+            self.checked
+                .evidence
+                .push(Evidence::of_runner(job.receipt.clone()));
+        }
+        Ok(unserved)
+    }
+
+    /// Reports the state of a check when it changes, and now and then while it lasts.
+    fn report(&mut self, check: &CheckV1, job: &v1::CheckJob) {
+        let state = match job.runner.as_str() {
+            "" => "waiting for a runner".to_owned(),
+            runner => format!(
+                "running on {}: {}",
+                crate::escape::line(runner),
+                check.command
+            ),
+        };
+        let last = self.reported.get(&check.name);
+        if last.is_none_or(|(it, at)| *it != state || at.elapsed() >= REPORT_INTERVAL) {
+            self.client
+                .report(Progress::Check(check.name.clone(), state.clone()));
+            self.reported
+                .insert(check.name.clone(), (state, Monotonic::now()));
+        }
+    }
+
+    async fn failed(&self, check: &CheckV1, result: &str, log: &Digest) -> Failure {
+        let end = match read_log(&self.plan.git, self.plan.remote, log).await {
+            Ok(bytes) => log_end(&bytes),
+            Err(failure) => format!("\n{}", failure.text),
+        };
+        let (code, name) = (Refusal::CheckMissing, &check.name);
+        Failure::of_refusal(code, format!("refused: {}: check {name} has failed {result}{end}", code.code())).hint(format!(
+            "repair it, commit, and run redlatch land again; the whole log: redlatch check log {log}"
+        ))
+    }
+}
+
+fn no_runner(check: &CheckV1) -> Failure {
+    let names: Vec<String> = check.runners.iter().map(ToString::to_string).collect();
+    let text = format!("unavailable: no runner takes the check {}", check.name);
+    Failure::new(ExitCode::Unavailable, text).hint(format!(
+        "start redlatch-runner as {}, or read its log, and run this command again; or let persons decide without the \
+         check: redlatch land --waive {}",
+        names.join(" or "), check.name
+    ))
+}
+
+fn refused_request(refusal: Refusal) -> Failure {
+    match refusal {
+        Refusal::StaleHead => Cause::over(refusal, BRANCH_MOVED).failure(),
+        Refusal::RedLatched | Refusal::Frozen => Cause::over(refusal, STOPPED).failure(),
+        Refusal::StaleScope => Cause::over(Refusal::EpochFenced, "persons have changed the checks").failure(),
+        Refusal::LimitExceeded => refused(refusal).hint(format!(
+            "{CHECKS_OPEN_PER_SUBJECT_MAX} checks of this subject wait for a runner: run this command again when one has ended"
+        )),
+        _ => refused(refusal),
+    }
+}

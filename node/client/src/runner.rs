@@ -1,0 +1,181 @@
+//! The calls of a runner service: run a named check and report it, and fill a cache from a landed commit.
+
+use std::time::Duration;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::Event;
+use redlatch_types::records::{CheckJobV1, CheckedV1, GateVerdict, Text};
+use redlatch_types::{EventId, Refusal};
+
+use crate::attest::isolated::Workspace;
+use crate::attest::{Attest, Cache, Sandbox, source};
+use crate::client::Client;
+use crate::failure::{Failure, refused, usage};
+
+/// How often a result is delivered at most while gate or nodes are down.
+const DELIVERIES_MAX: usize = 12;
+/// Pause between two deliveries.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// Most characters of a path in a finding. The journal bounds the whole receipt.
+const FINDING_CHARS_MAX: usize = 200;
+
+/// A request for a named check, proven by a receipt of the journal.
+#[derive(Clone, Debug)]
+pub struct ProvenJob {
+    /// The request, and the definition.
+    pub job: CheckJobV1,
+    request_id: EventId,
+    /// Path or URL of the repository.
+    address: String,
+}
+
+impl ProvenJob {
+    fn attest(&self, commit: &str) -> Attest {
+        let check = &self.job.check;
+        Attest::of(
+            check.name.clone(),
+            &check.repository,
+            &self.address,
+            commit,
+            &check.command,
+            check.time_limit_seconds,
+        )
+    }
+
+    /// The head that the job's branch had at the request.
+    pub fn base_commit(&self) -> String {
+        hex::encode(&self.job.request.land.old.0)
+    }
+
+    /// The present head of the job's branch. A gate has let it land.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not answer.
+    pub fn landed_commit(&self) -> Result<Option<String>, Failure> {
+        let reference = self.job.request.land.resource.reference.to_string();
+        let listed = source::refs(&self.address, std::slice::from_ref(&reference))?;
+        Ok(listed
+            .into_iter()
+            .find(|(name, _)| *name == reference)
+            .map(|(_, id)| id))
+    }
+
+    /// Runs the check on a landed commit, so that later checks begin with what it leaves in its home folder.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not answer, or if the sandbox does not work.
+    pub async fn fill_cache(
+        &self,
+        landed: &str,
+        sandbox: &dyn Sandbox,
+    ) -> Result<GateVerdict, Failure> {
+        let attest = self.attest(landed);
+        let cache = Cache::Fill(self.job.check.digest());
+        let (receipt, _) = Workspace::fetch(sandbox, &attest)?
+            .run(None, None, cache)
+            .await?;
+        Ok(receipt.verdict_and_findings.verdict)
+    }
+}
+
+impl Client {
+    /// Reads the request under an index key that the leader has named. One node alone cannot make a runner run a command.
+    ///
+    /// # Errors
+    /// [`Failure`] if no receipt proves the request, or if this runner does not know where its repository is.
+    pub async fn proven_job(&self, key: Vec<u8>) -> Result<ProvenJob, Failure> {
+        let (event, _) = self.for_call().await?.proven(At::IndexKey(key)).await?;
+        let Event::CheckRequested(job, origin) = event else {
+            return Err(Failure::new(
+                ExitCode::Error,
+                format!("unexpected leaf from a node: {}", event.word()),
+            ));
+        };
+        let name = job.check.repository.as_str();
+        let address = self
+            .config()
+            .address_of(name)
+            .or(job.url_optional.as_ref().map(Text::as_str));
+        let address = address.ok_or_else(|| {
+            usage(&format!(
+                "this runner does not know where the repository {name} is"
+            ))
+            .hint(format!("set `repositories.{name}` to its path or URL"))
+        })?;
+        Ok(ProvenJob {
+            address: address.to_owned(),
+            job: *job,
+            request_id: origin.event_id,
+        })
+    }
+
+    /// Runs a named check, pushes its log and its receipt, and reports the result, whether it has passed or not.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no result in the journal.
+    pub async fn run_check(
+        &self,
+        proven: &ProvenJob,
+        sandbox: &dyn Sandbox,
+    ) -> Result<GateVerdict, Failure> {
+        let CheckJobV1 { request, check, .. } = &proven.job;
+        let attest = proven.attest(&hex::encode(&request.land.new.0));
+        let workspace = Workspace::fetch(sandbox, &attest)?;
+        let paths = workspace.paths_against(request.base_commit()).await;
+        let redefining = paths
+            .as_ref()
+            .ok()
+            .and_then(|it| check.first_defining(it.iter().map(String::as_str)));
+        let redefining: Option<String> =
+            redefining.map(|it| it.chars().take(FINDING_CHARS_MAX).collect());
+        let (mut receipt, log) = workspace
+            .run(None, paths.err(), Cache::Copy(check.digest()))
+            .await?;
+        receipt.check_optional = Some(CheckedV1 {
+            definition_digest: check.digest(),
+            base_commit: request.base_commit().clone(),
+            is_redefined: redefining.is_some(),
+            request_id: proven.request_id,
+        });
+        let finding = redefining.map(|it| {
+            Text::lossy(&format!(
+                "{it} defines this check and has changed, so persons decide"
+            ))
+        });
+        receipt.verdict_and_findings.findings.extend(finding);
+
+        let verdict = receipt.verdict_and_findings.verdict;
+        let deliver = async || {
+            let client = self.for_call().await?;
+            let (signer, _) = client.signer().await?;
+            let scope = *client.signed_status().await?.scope();
+            let envelope = signer.seal(scope, &receipt);
+            workspace.push_log(&log, (&signer, scope))?;
+            if verdict == GateVerdict::Passed {
+                workspace.push_receipt(&envelope, (&signer, scope))?;
+            }
+            match client
+                .submit(&RawCommand::ReportCheck(envelope))
+                .await?
+                .accepted()
+            {
+                // Another runner was faster.
+                Ok(_) | Err(Refusal::AlreadySpent) => Ok(verdict),
+                Err(refusal) => Err(refused(refusal)),
+            }
+        };
+        for _ in 1..DELIVERIES_MAX {
+            match deliver().await {
+                Err(Failure {
+                    code: ExitCode::Unavailable | ExitCode::Indeterminate,
+                    ..
+                }) => world::sleep(RETRY_PAUSE).await,
+                result => return result,
+            }
+        }
+        deliver().await
+    }
+}

@@ -1,0 +1,164 @@
+//! The configuration of a runner.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use redlatch_client::ClientConfig;
+use redlatch_client::config::{MissionSources, RepositoryAddress};
+use redlatch_client::propose::CHECK_SECONDS;
+use redlatch_link::transport::Tls;
+use redlatch_service::logs::Logs;
+use serde::{Deserialize, Serialize};
+
+/// A runner's configuration file.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct RunnerConfig {
+    /// Folder for roster changes, checkouts and caches.
+    pub data: PathBuf,
+    /// The root-signed genesis.
+    pub genesis: PathBuf,
+    /// The trust policy for verifying receipts.
+    pub policy: PathBuf,
+    /// The runner's signing key.
+    pub signing_key: PathBuf,
+    /// How many jobs run at the same time.
+    pub slots: usize,
+    /// Commands of missions that may run although no person has confirmed them.
+    pub allowed_commands: Vec<String>,
+    /// How long the command of a mission may run, in seconds.
+    pub mission_time_limit: u64,
+    /// `host:port` of each node's client listener, by node name.
+    pub nodes: BTreeMap<String, String>,
+    /// Path or URL of each gated repository, by name. A repository that persons have added needs no entry for checks.
+    pub repositories: BTreeMap<String, RepositoryAddress>,
+    /// What the runner may read for missions.
+    pub missions: MissionSources,
+    /// What a command sees, and its limits.
+    pub sandbox: SandboxConfig,
+    /// The address for operators.
+    pub listen: Listen,
+    /// Format and filter of the log.
+    pub logs: Logs,
+    /// Certificate, key, authority and pinned peers.
+    pub tls: Tls,
+}
+
+impl Default for RunnerConfig {
+    fn default() -> RunnerConfig {
+        RunnerConfig {
+            data: PathBuf::new(),
+            genesis: PathBuf::new(),
+            policy: PathBuf::new(),
+            signing_key: PathBuf::new(),
+            slots: 1,
+            allowed_commands: Vec::new(),
+            mission_time_limit: CHECK_SECONDS,
+            nodes: BTreeMap::new(),
+            repositories: BTreeMap::new(),
+            missions: MissionSources::default(),
+            sandbox: SandboxConfig::default(),
+            listen: Listen::default(),
+            logs: Logs::default(),
+            tls: Tls::default(),
+        }
+    }
+}
+
+impl RunnerConfig {
+    /// The part that a client needs.
+    pub fn client(&self) -> ClientConfig {
+        let own = self.clone();
+        ClientConfig {
+            genesis: own.genesis,
+            policy: own.policy,
+            signing_key: own.signing_key,
+            nodes: own.nodes,
+            state: own.data,
+            repositories: own.repositories,
+            missions: own.missions,
+            tls: own.tls,
+            ..ClientConfig::default()
+        }
+    }
+}
+
+/// The section `[listen]`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Listen {
+    /// The loopback address for health and metrics.
+    pub diagnostics: SocketAddr,
+}
+
+impl Default for Listen {
+    fn default() -> Listen {
+        Listen {
+            diagnostics: (Ipv4Addr::LOCALHOST, 7902).into(),
+        }
+    }
+}
+
+/// The section `[sandbox]`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct SandboxConfig {
+    /// Folders and files that a command can read, besides the system's programs.
+    pub toolchains: Vec<PathBuf>,
+    /// Whether a command has the host's network. Otherwise it has only a loopback interface of its own.
+    pub network: bool,
+    /// Whether a check begins with the home folder that it has left on a landed commit.
+    pub cache: bool,
+    /// Memory of all processes of a command, in bytes.
+    pub memory_bytes_max: u64,
+    /// Size of each folder in which a command can write, in bytes. These folders are in memory.
+    pub disk_bytes_max: u64,
+    /// Processes and threads of a command.
+    pub processes_max: u64,
+    /// Output of a command, in bytes.
+    pub output_bytes_max: u64,
+    /// Variables of a command, in addition to `HOME`, `LANG`, `PATH`, `TMPDIR` and `CI`, or in their place.
+    pub environment: BTreeMap<String, String>,
+}
+
+impl Default for SandboxConfig {
+    fn default() -> SandboxConfig {
+        SandboxConfig {
+            toolchains: Vec::new(),
+            network: false,
+            cache: false,
+            memory_bytes_max: 8 << 30,
+            disk_bytes_max: 4 << 30,
+            processes_max: 1_024,
+            output_bytes_max: 256 << 20,
+            environment: BTreeMap::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use redlatch_link::config::{Sources, load};
+
+    use super::*;
+
+    #[test]
+    fn the_sample_file_shows_the_default_limits() {
+        let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/config/runner.toml");
+        let config: RunnerConfig = load(&Sources::none().file(sample)).expect("valid");
+        let limits = SandboxConfig {
+            toolchains: Vec::new(),
+            cache: false,
+            environment: BTreeMap::new(),
+            ..config.sandbox
+        };
+        assert_eq!(limits, SandboxConfig::default());
+        assert_eq!(
+            (config.listen, config.mission_time_limit),
+            (Listen::default(), CHECK_SECONDS)
+        );
+    }
+}

@@ -1,0 +1,164 @@
+//! Asks the leader for jobs, and runs each in a task of its own until it ends or needs no result any more.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use redlatch_link::nodes::Nodes;
+use redlatch_link::world::{self, JoinHandle, Monotonic};
+use redlatch_proto::v1;
+use redlatch_proto::v1::job::Kind;
+use redlatch_service::diagnostics::{
+    Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName,
+};
+use redlatch_types::Digest;
+
+/// Pause between two calls.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Time limit of a call. It is shorter than the leader's lease.
+const CALL_DEADLINE: Duration = Duration::from_secs(5);
+/// How long a job is left to other runners after it has ended here without a result.
+const SKIP_TIME: Duration = Duration::from_secs(45);
+/// Most jobs that are skipped at a time.
+const SKIPPED_MAX: usize = 512;
+
+const JOBS: CounterName = CounterName::new("redlatch_runner_jobs_total");
+const RUNNING: GaugeName = GaugeName::new("redlatch_runner_running_count");
+
+/// Does the jobs of a runner.
+pub trait Worker: Send + Sync + 'static {
+    /// The nodes of the newest known roster.
+    fn nodes(&self) -> BoxFuture<'_, Nodes>;
+
+    /// Runs a job and reports its result. Returns whether it has passed, or why the journal has no result.
+    fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>>;
+}
+
+/// A running job. It ends when this is dropped.
+struct Job(JoinHandle<Result<bool, String>>);
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// The loop of one runner process.
+pub struct Pull {
+    worker: Arc<dyn Worker>,
+    slots: usize,
+    instance: Digest,
+    running: BTreeMap<Vec<u8>, Job>,
+    /// The jobs that have ended without a result, and when.
+    skipped: BTreeMap<Vec<u8>, Monotonic>,
+    /// The running jobs that needed no result, by the last answer.
+    ended: BTreeSet<Vec<u8>>,
+    has_namesake: bool,
+    leader: Condition,
+    running_count: Gauge,
+    passed: Counter,
+    failed: Counter,
+    unreported: Counter,
+    cancelled: Counter,
+}
+
+impl Pull {
+    /// A loop that runs at most `slots` jobs at a time. `instance` is a random value of this process.
+    pub fn new(
+        worker: Arc<dyn Worker>,
+        slots: usize,
+        instance: Digest,
+        diagnostics: &Diagnostics,
+    ) -> Pull {
+        let metrics = &diagnostics.metrics;
+        let jobs =
+            |end| metrics.counter(JOBS, "Jobs that have ended on this runner", &[("end", end)]);
+        Pull {
+            worker,
+            slots,
+            instance,
+            running: BTreeMap::new(),
+            skipped: BTreeMap::new(),
+            ended: BTreeSet::new(),
+            has_namesake: false,
+            leader: diagnostics
+                .readiness
+                .condition("leader", "no leader has answered yet"),
+            running_count: metrics.gauge(RUNNING, "Jobs that run now", &[]),
+            passed: jobs("passed"),
+            failed: jobs("failed"),
+            unreported: jobs("unreported"),
+            cancelled: jobs("cancelled"),
+        }
+    }
+
+    /// Runs until it is dropped. Jobs go on while no leader answers.
+    pub async fn run(mut self) {
+        loop {
+            self.collect_ended().await;
+            let request = v1::WorkRequest {
+                instance: self.instance.0.to_vec(),
+                running: self.running.keys().cloned().collect(),
+                skipped: self.skipped.keys().take(SKIPPED_MAX).cloned().collect(),
+                has_room: self.running.len() < self.slots,
+            };
+            match self.worker.nodes().await.work(request, CALL_DEADLINE).await {
+                Ok(answer) => self.take(answer),
+                Err(error) => self.leader.unmet(error.to_string()),
+            }
+            self.running_count.set(self.running.len());
+            world::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn collect_ended(&mut self) {
+        self.skipped.retain(|_, since| since.elapsed() < SKIP_TIME);
+        let ended: Vec<_> = self
+            .running
+            .extract_if(.., |_, job| job.0.is_finished())
+            .collect();
+        for (id, mut job) in ended {
+            match (&mut job.0)
+                .await
+                .unwrap_or_else(|error| Err(error.to_string()))
+            {
+                Ok(true) => self.passed.increment(),
+                Ok(false) => self.failed.increment(),
+                Err(reason) => {
+                    tracing::warn!(reason, "left a job to other runners");
+                    self.unreported.increment();
+                    self.skipped.insert(id, Monotonic::now());
+                }
+            }
+        }
+    }
+
+    fn take(&mut self, answer: v1::WorkResponse) {
+        self.leader.met();
+        if answer.has_namesake && !self.has_namesake {
+            tracing::warn!(
+                "another process has asked for work under this runner's name; both get jobs"
+            );
+        }
+        self.has_namesake = answer.has_namesake;
+        // A job that has just reported its result is no longer open either. It gets one more round to end by itself.
+        let ended: BTreeSet<_> = answer.ended.into_iter().collect();
+        for id in ended.intersection(&self.ended) {
+            if self.running.get(id).is_some_and(|it| !it.0.is_finished()) {
+                self.running.remove(id);
+                self.cancelled.increment();
+            }
+        }
+        self.ended = ended;
+        if let Some(v1::Job {
+            id,
+            kind: Some(kind),
+        }) = answer.job.filter(|_| self.running.len() < self.slots)
+        {
+            let worker = Arc::clone(&self.worker);
+            self.running
+                .insert(id, Job(world::spawn(async move { worker.run(kind).await })));
+        }
+    }
+}

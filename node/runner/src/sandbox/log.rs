@@ -1,0 +1,50 @@
+//! Keeps the beginning and the end of a command's output, within the size that a gate accepts.
+
+use std::collections::VecDeque;
+
+use redlatch_gate::push::LOG_BYTES_MAX;
+
+/// Bytes that are kept from the beginning.
+const HEAD_BYTES: usize = 256 * 1024;
+/// Bytes that are kept from the end. The rest of the limit is for the runner's own lines.
+const TAIL_BYTES: usize = 767 * 1024;
+const _: () = assert!(((HEAD_BYTES + TAIL_BYTES) as u64) < LOG_BYTES_MAX);
+
+/// The output so far.
+#[derive(Default)]
+pub(super) struct Log {
+    head: Vec<u8>,
+    tail: VecDeque<u8>,
+    written: u64,
+}
+
+impl Log {
+    pub(super) fn add(&mut self, bytes: &[u8]) {
+        let (head, tail) = bytes.split_at(bytes.len().min(HEAD_BYTES - self.head.len()));
+        self.head.extend(head);
+        self.tail.extend(tail);
+        self.tail
+            .drain(..self.tail.len().saturating_sub(TAIL_BYTES));
+        self.written += bytes.len() as u64;
+    }
+
+    /// How many bytes the command has written.
+    pub(super) fn written(&self) -> u64 {
+        self.written
+    }
+
+    /// The log. It says where it is cut, and why the command was stopped.
+    pub(super) fn finish(self, stop: Option<&String>) -> Vec<u8> {
+        let left_out = self.written - (self.head.len() + self.tail.len()) as u64;
+        let mut log = self.head;
+        if left_out > 0 {
+            log.extend(format!("\nredlatch: {left_out} bytes are left out here\n").bytes());
+        }
+        log.extend(self.tail);
+        log.extend(
+            stop.into_iter()
+                .flat_map(|it| format!("\nredlatch: {it}\n").into_bytes()),
+        );
+        log
+    }
+}

@@ -1,0 +1,257 @@
+//! Runs a command under bubblewrap.
+//!
+//! ```text
+//!   /usr, toolchains, a few files of /etc   read-only
+//!   /work/tree, /work/home, /tmp, /dev/shm  in memory, of limited size, gone at the end
+//!   processes, network, IPC                 namespaces of its own
+//! ```
+//!
+//! A cgroup limits memory and processes, if the service manager has delegated one. Otherwise a watchdog and a resource
+//! limit do. A limit on address space would break Node and Java, which reserve far more than they use.
+
+mod cgroup;
+mod launch;
+mod log;
+#[cfg(test)]
+mod tests;
+mod watch;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+use std::{fs, io};
+
+use futures::channel::oneshot;
+use futures::future::BoxFuture;
+use redlatch_client::attest::{Cache, Sandbox, Task, TaskEnd};
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_types::Digest;
+use tempfile::TempDir;
+
+use crate::config::SandboxConfig;
+use cgroup::Cgroups;
+use launch::Launch;
+
+/// How long the trial of the sandbox may take.
+const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// How commands are kept from the host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    /// By bubblewrap.
+    Namespaces,
+    /// Not at all, for this reason. Only a development organism accepts that.
+    None(String),
+}
+
+impl Isolation {
+    /// Tries the sandbox.
+    ///
+    /// # Errors
+    /// [`Failure`] if a toolchain is missing, or if a command could read one of the `hidden` paths.
+    pub fn find(config: &SandboxConfig, hidden: &[&Path]) -> Result<Isolation, Failure> {
+        for visible in launch::visible(config) {
+            let is_toolchain = config.toolchains.contains(&visible);
+            let real = match visible.canonicalize() {
+                Ok(real) => real,
+                Err(error) if is_toolchain => return Err(invalid(&visible, &error.to_string())),
+                Err(_) => continue,
+            };
+            let is_inside = |it: &&&Path| {
+                it.canonicalize()
+                    .unwrap_or(it.to_path_buf())
+                    .starts_with(&real)
+            };
+            if let Some(secret) = hidden.iter().find(is_inside) {
+                return Err(invalid(
+                    &visible,
+                    &format!("a check could read {}", secret.display()),
+                ));
+            }
+        }
+        let trial = || {
+            let folder = tempfile::tempdir()?;
+            let tree = folder.path().join("tree");
+            fs::create_dir(&tree)?;
+            let launch = Launch::new(config, true, &tree, "true", None, None)?;
+            watch::run(
+                launch,
+                config,
+                None,
+                TRIAL_TIME_LIMIT,
+                &AtomicBool::new(false),
+            )
+        };
+        Ok(match trial() {
+            Ok(end) if end.status.as_ref().is_ok_and(|it| it.success()) => Isolation::Namespaces,
+            Ok(end) => {
+                Isolation::None(String::from_utf8_lossy(&end.log).trim().replace('\n', "; "))
+            }
+            Err(error) => Isolation::None(error.to_string()),
+        })
+    }
+
+    /// What an operator must know. `None` if commands are isolated.
+    pub fn warning(&self) -> Option<String> {
+        let Isolation::None(reason) = self else {
+            return None;
+        };
+        Some(format!(
+            "checks run WITHOUT isolation in this development organism; install bubblewrap ({reason})"
+        ))
+    }
+}
+
+fn invalid(path: &Path, what: &str) -> Failure {
+    Failure::new(
+        ExitCode::Usage,
+        format!("the sandbox shows {}: {what}", path.display()),
+    )
+    .hint("correct `sandbox.toolchains`, or move the runner's files")
+}
+
+/// The sandbox of a runner.
+pub struct Bubblewrap(Arc<Shared>);
+
+struct Shared {
+    config: SandboxConfig,
+    is_isolated: bool,
+    /// For checkouts and caches.
+    folder: TempDir,
+    cgroups: Option<Cgroups>,
+    /// A replaced cache stays until its last reader has ended.
+    caches: Mutex<BTreeMap<Digest, Arc<TempDir>>>,
+}
+
+impl Bubblewrap {
+    /// Removes what an earlier process has left in `data`. The caller has locked that folder.
+    ///
+    /// # Errors
+    /// [`Failure`] if the folder cannot be used.
+    pub fn new(
+        config: SandboxConfig,
+        isolation: Isolation,
+        data: &Path,
+    ) -> Result<Bubblewrap, Failure> {
+        let (work, is_isolated) = (data.join("work"), isolation == Isolation::Namespaces);
+        // A part that stays does no harm.
+        let _ = fs::remove_dir_all(&work);
+        let folder = match is_isolated {
+            true => fs::create_dir_all(&work).and_then(|()| tempfile::tempdir_in(&work)),
+            // The account of a command must reach the folder without a mount.
+            false => tempfile::tempdir(),
+        };
+        let folder = folder.map_err(|error| {
+            Failure::new(
+                ExitCode::Error,
+                format!("cannot use {}: {error}", work.display()),
+            )
+        })?;
+        let cgroups = Cgroups::delegated();
+        tracing::info!(
+            is_isolated,
+            has_cgroup = cgroups.is_some(),
+            "the sandbox is ready"
+        );
+        Ok(Bubblewrap(Arc::new(Shared {
+            config,
+            is_isolated,
+            folder,
+            cgroups,
+            caches: Mutex::default(),
+        })))
+    }
+}
+
+impl Shared {
+    fn run(
+        &self,
+        tree: &Path,
+        command: &str,
+        time_limit: Duration,
+        cache: Cache,
+        is_cancelled: &AtomicBool,
+    ) -> io::Result<TaskEnd> {
+        let caches = || self.caches.lock().unwrap_or_else(PoisonError::into_inner);
+        let (filled, next) = match cache {
+            Cache::None => (None, None),
+            Cache::Copy(key) => (caches().get(&key).cloned(), None),
+            Cache::Fill(key) => (
+                caches().get(&key).cloned(),
+                Some((key, tempfile::tempdir_in(self.folder.path())?)),
+            ),
+        };
+        let (read, write) = (
+            filled.as_deref().map(TempDir::path),
+            next.as_ref().map(|(_, it)| it.path()),
+        );
+        let launch = Launch::new(&self.config, self.is_isolated, tree, command, read, write)?;
+        let cgroup = self
+            .cgroups
+            .as_ref()
+            .map(|it| it.create(&self.config))
+            .transpose()?;
+        let end = watch::run(
+            launch,
+            &self.config,
+            cgroup.as_ref(),
+            time_limit,
+            is_cancelled,
+        )?;
+        if let Some((key, next)) = next.filter(|_| end.status.as_ref().is_ok_and(|it| it.success()))
+        {
+            caches().insert(key, Arc::new(next));
+        }
+        Ok(end)
+    }
+}
+
+/// The thread of a command. Dropping this ends the command.
+///
+/// Bubblewrap dies with the thread that has started it, so a thread of a pool will not do.
+struct Supervisor(Arc<AtomicBool>, Option<JoinHandle<()>>);
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+        let _ = self.1.take().map(JoinHandle::join);
+    }
+}
+
+impl Sandbox for Bubblewrap {
+    fn folder(&self) -> &Path {
+        self.0.folder.path()
+    }
+
+    fn disk_bytes_max(&self) -> u64 {
+        self.0.config.disk_bytes_max
+    }
+
+    fn run<'a>(
+        &'a self,
+        task: Task<'a>,
+    ) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
+        let (shared, is_cancelled) = (Arc::clone(&self.0), Arc::new(AtomicBool::new(false)));
+        let (tree, command): (PathBuf, _) = (task.tree.to_owned(), task.command.to_owned());
+        let (time_limit, cache) = (task.time_limit, task.cache);
+        Box::pin(async move {
+            let (sender, ended) = oneshot::channel();
+            let cancel = Arc::clone(&is_cancelled);
+            let thread = thread::spawn(move || {
+                drop(sender.send(shared.run(&tree, &command, time_limit, cache, &is_cancelled)))
+            });
+            let _supervisor = Supervisor(cancel, Some(thread));
+            let end = ended.await.map_err(io::Error::other).flatten();
+            end.map_err(|error| {
+                Failure::new(
+                    ExitCode::Error,
+                    format!("the sandbox does not work: {error}"),
+                )
+                .into()
+            })
+        })
+    }
+}

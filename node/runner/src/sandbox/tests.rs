@@ -1,0 +1,207 @@
+//! Runs commands in the real sandbox.
+
+use super::*;
+
+/// A sandbox with small limits, and the folder with its data and a key.
+fn sandbox(change: impl FnOnce(&mut SandboxConfig)) -> (Bubblewrap, TempDir) {
+    let data = tempfile::tempdir().expect("a folder");
+    fs::write(data.path().join("key"), "secret").expect("written");
+    let mut config = SandboxConfig {
+        memory_bytes_max: 200 << 20,
+        disk_bytes_max: 4 << 20,
+        processes_max: 32,
+        output_bytes_max: 8 << 20,
+        ..SandboxConfig::default()
+    };
+    change(&mut config);
+    let isolation = Isolation::find(&config, &[data.path()]).expect("valid");
+    assert_eq!(isolation, Isolation::Namespaces);
+    (
+        Bubblewrap::new(config, isolation, data.path()).expect("ready"),
+        data,
+    )
+}
+
+/// Runs a command beside the file `a`. Returns its exit code or the reason for its stop, and its log.
+fn run_with(
+    sandbox: &Bubblewrap,
+    command: &str,
+    seconds: u64,
+    cache: Cache,
+) -> (Result<i32, String>, String) {
+    let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
+    let tree = folder.path().join("tree");
+    fs::create_dir(&tree)
+        .and_then(|()| fs::write(tree.join("a"), "content\n"))
+        .expect("written");
+    let task = Task {
+        tree: &tree,
+        command,
+        time_limit: Duration::from_secs(seconds),
+        cache,
+    };
+    let end = futures::executor::block_on(sandbox.run(task)).expect("the sandbox must work");
+    (
+        end.status.map(|it| it.code().unwrap_or(-1)),
+        String::from_utf8_lossy(&end.log).into_owned(),
+    )
+}
+
+fn run(command: &str) -> (Result<i32, String>, String) {
+    run_with(&sandbox(|_| {}).0, command, 600, Cache::None)
+}
+
+#[test]
+fn a_command_sees_its_checkout_and_no_key_root_or_network_of_the_host() {
+    let (sandbox, data) = sandbox(|_| {});
+    let command = format!(
+        "cat a >/dev/stderr; [ $(id -u) != 0 ] && [ ! -e {} ] && [ ! -e /etc/shadow ] && ! touch /usr/x /x /dev/x /source/x  2>&- && [ ! -e /source/x ]",
+        data.path().join("key").display()
+    );
+    assert_eq!(
+        run_with(&sandbox, &command, 600, Cache::None),
+        (Ok(0), "content\n".to_owned())
+    );
+
+    let host = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let connect = format!(
+        "bash -c ': </dev/tcp/127.0.0.1/{}'",
+        host.local_addr().expect("an address").port()
+    );
+    assert!(run(&connect).1.contains("refused"));
+    assert_eq!(
+        run_with(
+            &self::sandbox(|it| it.network = true).0,
+            &connect,
+            600,
+            Cache::None
+        )
+        .0,
+        Ok(0)
+    );
+}
+
+#[test]
+fn refuses_a_toolchain_that_contains_a_key() {
+    let data = tempfile::tempdir().expect("a folder");
+    let config = SandboxConfig {
+        toolchains: vec![data.path().to_owned()],
+        ..SandboxConfig::default()
+    };
+    let failure = Isolation::find(&config, &[&data.path().join("key")]).expect_err("refused");
+    assert!(
+        failure.text.contains("a check could read"),
+        "{}",
+        failure.text
+    );
+}
+
+#[test]
+fn a_command_meets_each_limit() {
+    let (status, log) = run("for i in $(seq 100); do sleep 600 & done; echo all");
+    assert!(status != Ok(0) && log.contains("fork"), "{status:?} {log}");
+    for folder in [".", "/tmp", "/dev/shm"] {
+        let (status, log) = run(&format!(
+            "for i in 1 2 3; do head -c 3000000 /dev/zero >{folder}/$i || exit; done"
+        ));
+        assert!(
+            status != Ok(0) && log.contains("No space left"),
+            "{status:?} {log}"
+        );
+    }
+    let (status, _) = run("perl -e '$a = q(x) x 300e6; sleep'");
+    assert!(status.expect_err("stopped").contains("bytes of memory"));
+    let (status, log) = run("yes");
+    assert!(
+        status
+            .expect_err("stopped")
+            .contains("the output has more than")
+    );
+    assert!(
+        log.contains("bytes are left out here")
+            && log.len() as u64 <= redlatch_gate::push::LOG_BYTES_MAX
+    );
+}
+
+#[test]
+fn input_is_empty_and_a_failure_inside_a_pipe_counts() {
+    assert_eq!(
+        run("read line || echo nothing"),
+        (Ok(0), "nothing\n".to_owned())
+    );
+    assert_eq!(run("false | cat").0, Ok(1));
+}
+
+#[test]
+fn the_time_limit_ends_a_daemon_that_ignores_signals() {
+    let mark = format!("600.{}", std::process::id());
+    let command = format!("trap '' TERM INT HUP; setsid sleep {mark} & wait");
+    let (status, _) = run_with(&sandbox(|_| {}).0, &command, 1, Cache::None);
+    assert_eq!(status, Err("stopped at the time limit of 1 s".to_owned()));
+    // The log has ended, so every process has closed its files.
+    let outputs = fs::read_dir("/proc")
+        .expect("read")
+        .flatten()
+        .filter(|it| it.path().join("fd/1").exists());
+    let mut lines = outputs.filter_map(|it| fs::read_to_string(it.path().join("cmdline")).ok());
+    assert!(!lines.any(|it| it.contains(&mark)));
+}
+
+#[test]
+fn only_a_passed_run_that_fills_the_cache_changes_it() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let key = Digest::ZERO;
+    let run = |command, cache| run_with(&sandbox, command, 600, cache).1;
+    run("umask 077; echo landed >~/kept", Cache::Fill(key));
+    run("echo candidate >~/kept", Cache::Copy(key));
+    run("echo failed >~/kept; false", Cache::Fill(key));
+    assert_eq!(run("cat ~/kept", Cache::Copy(key)), "landed\n");
+    assert_eq!(run("ls ~", Cache::Copy(Digest::of(b"another check"))), "");
+}
+
+#[test]
+fn without_isolation_a_command_still_runs_and_is_not_root() {
+    let data = tempfile::tempdir().expect("a folder");
+    let sandbox = Bubblewrap::new(
+        SandboxConfig::default(),
+        Isolation::None("a test".into()),
+        data.path(),
+    )
+    .expect("ready");
+    assert_eq!(
+        run_with(&sandbox, "[ $(id -u) != 0 ] && cat a", 600, Cache::None),
+        (Ok(0), "content\n".to_owned())
+    );
+}
+
+#[test]
+fn the_suites_of_cargo_pytest_and_npm_run() {
+    let sysroot = std::process::Command::new("rustc")
+        .args(["--print", "sysroot"])
+        .output()
+        .expect("rustc");
+    let sysroot = String::from_utf8_lossy(&sysroot.stdout).trim().to_owned();
+    let (sandbox, _data) = sandbox(|it| {
+        *it = SandboxConfig::default();
+        it.environment.insert(
+            "PATH".into(),
+            format!("{sysroot}/bin:/usr/local/bin:/usr/bin:/bin"),
+        );
+        it.toolchains.push(sysroot.into());
+    });
+    let pytest = "echo 'def test_it(tmp_path): import multiprocessing as m; m.Lock()' >test_it.py && /usr/bin/python3 -m pytest";
+    let npm = r#"echo '{"scripts": {"test": "node --test"}}' >package.json
+echo 'require("node:test")("it", () => { require("net").createServer().listen(0, "127.0.0.1").unref() })' >it.test.js
+npm test"#;
+    for (command, says) in [
+        (
+            "cargo init -q --lib --vcs none && cargo test --offline",
+            "1 passed",
+        ),
+        (pytest, "1 passed"),
+        (npm, "pass 1"),
+    ] {
+        let (status, log) = run_with(&sandbox, command, 600, Cache::None);
+        assert!(status == Ok(0) && log.contains(says), "{status:?}: {log}");
+    }
+}

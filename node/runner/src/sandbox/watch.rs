@@ -1,0 +1,167 @@
+//! Starts a command, reads its output, and ends it at a limit.
+
+use std::collections::BTreeMap;
+use std::io::{self, PipeReader, Read};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use redlatch_client::attest::TaskEnd;
+use redlatch_link::platform;
+use redlatch_link::world::Monotonic;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::Mode;
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use super::cgroup::Cgroup;
+use super::launch::Launch;
+use super::log::Log;
+use crate::config::SandboxConfig;
+
+/// Longest wait for output before the limits are checked again.
+const POLL_INTERVAL: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 20_000_000,
+};
+/// How often the watchdog adds up the memory.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(200);
+/// How long output is read after the end of the command. Without isolation a daemon can keep the pipe open.
+const DRAIN_TIME: Duration = Duration::from_secs(2);
+/// Joins a cgroup, if one is named, before anything else starts.
+const JOIN: &str = r#"{ [ -z "$0" ] || echo $$ >"$0"; } && exec "$@""#;
+
+/// Runs a command to its end. None of its processes remains.
+pub(super) fn run(
+    launch: Launch,
+    config: &SandboxConfig,
+    cgroup: Option<&Cgroup>,
+    time_limit: Duration,
+    is_cancelled: &AtomicBool,
+) -> io::Result<TaskEnd> {
+    let (mut output, mut process) = start(&launch, cgroup)?;
+    let (started, mut log) = (Monotonic::now(), Log::default());
+    let mut measured_at = started;
+    let too_much_memory = || {
+        format!(
+            "stopped: the processes need more than {} bytes of memory",
+            config.memory_bytes_max
+        )
+    };
+    let status = loop {
+        if !read(&mut output, &mut log)? {
+            // The pipe is closed, so nothing else makes this loop wait.
+            std::thread::park_timeout(Duration::from_millis(2));
+        }
+        if let Some(status) = process.0.try_wait()? {
+            break Ok(status);
+        } else if is_cancelled.load(Ordering::Relaxed) {
+            break Err("cancelled".to_owned());
+        } else if started.elapsed() >= time_limit {
+            break Err(format!(
+                "stopped at the time limit of {} s",
+                time_limit.as_secs()
+            ));
+        } else if log.written() > config.output_bytes_max {
+            break Err(format!(
+                "stopped: the output has more than {} bytes",
+                config.output_bytes_max
+            ));
+        } else if cgroup.is_none() && measured_at.elapsed() >= MEMORY_INTERVAL {
+            if memory_bytes(Pid::from_child(&process.0)) > config.memory_bytes_max {
+                break Err(too_much_memory());
+            }
+            measured_at = Monotonic::now();
+        }
+    };
+    drop(process);
+    let ended = Monotonic::now();
+    while ended.elapsed() < DRAIN_TIME && read(&mut output, &mut log)? {}
+    let status: Result<ExitStatus, String> = match cgroup.is_some_and(Cgroup::has_run_out_of_memory)
+    {
+        true => Err(too_much_memory()),
+        false => status,
+    };
+    Ok(TaskEnd {
+        log: log.finish(status.as_ref().err()),
+        status,
+        environment: launch.environment(),
+    })
+}
+
+/// The first process of a command. Dropping it kills its group, and the sandbox dies with it.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both fail only if the process has ended already.
+        let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
+        let _ = self.0.wait();
+    }
+}
+
+fn start(launch: &Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader, Process)> {
+    let (output, writer) = io::pipe()?;
+    // A command under another account opens /dev/stderr by its name.
+    rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o622))?;
+    let mut command = Command::new("/bin/sh");
+    command
+        .args(["-c", JOIN])
+        .arg(cgroup.map(Cgroup::members).unwrap_or_default())
+        .args(&launch.words);
+    command
+        .env_clear()
+        .envs(&launch.variables)
+        .current_dir("/")
+        .process_group(0);
+    command
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer);
+    if let Some(user) = launch.user.filter(|_| !launch.is_isolated) {
+        command.uid(user).gid(user);
+    }
+    Ok((output, Process(command.spawn()?)))
+}
+
+/// Reads what arrives within a moment. Returns whether the pipe is still open.
+fn read(output: &mut PipeReader, log: &mut Log) -> io::Result<bool> {
+    if !matches!(
+        poll(
+            &mut [PollFd::new(&*output, PollFlags::IN)],
+            Some(&POLL_INTERVAL)
+        ),
+        Ok(1)
+    ) {
+        return Ok(true);
+    }
+    let mut bytes = [0; 64 * 1024];
+    let count = output.read(&mut bytes)?;
+    log.add(&bytes[..count]);
+    Ok(count > 0)
+}
+
+/// The memory of a process and its descendants, without the files that they map from a disk.
+fn memory_bytes(first: Pid) -> u64 {
+    let mut children: BTreeMap<_, Vec<Pid>> = BTreeMap::new();
+    for process in platform::processes() {
+        children
+            .entry(process.parent.as_raw_nonzero())
+            .or_default()
+            .push(process.id);
+    }
+    let (mut next, mut kibibytes) = (vec![first], 0);
+    while let Some(id) = next.pop().map(Pid::as_raw_nonzero) {
+        next.extend(children.remove(&id).unwrap_or_default());
+        let status = std::fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
+        let lines = status.lines().filter(|it| {
+            ["RssAnon:", "RssShmem:", "VmSwap:"]
+                .iter()
+                .any(|name| it.starts_with(name))
+        });
+        kibibytes += lines
+            .filter_map(|it| it.split_whitespace().nth(1)?.parse::<u64>().ok())
+            .sum::<u64>();
+    }
+    kibibytes * 1024
+}

@@ -1,0 +1,153 @@
+//! Connects the runner to the shell that all processes share.
+
+use std::sync::Arc;
+
+use redlatch_client::Client;
+use redlatch_client::client::random;
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::flaw::{Addresses, Flaw};
+use redlatch_link::transport::Credentials;
+use redlatch_link::{Role, keys};
+use redlatch_runner::config::RunnerConfig;
+use redlatch_runner::pull::Pull;
+use redlatch_runner::sandbox::{Bubblewrap, Isolation};
+use redlatch_runner::worker::ClientWorker;
+use redlatch_service::diagnostics::{Condition, Diagnostics};
+use redlatch_service::shell::{HostResources, Service, Settings};
+use redlatch_service::store::DataFolder;
+use redlatch_types::records::OrganismKind;
+
+/// Most jobs at a time.
+const SLOTS_MAX: usize = 256;
+
+pub(super) struct Runner;
+
+pub(super) struct Files {
+    client: Client,
+    isolation: Isolation,
+}
+
+pub(super) struct Process {
+    pull: Pull,
+    worker: Arc<ClientWorker>,
+    _data: DataFolder,
+}
+
+fn of_client(failure: redlatch_client::Failure) -> Failure {
+    Failure {
+        code: failure.code,
+        text: failure.text,
+        hint: failure.hint,
+    }
+}
+
+impl Service for Runner {
+    const NAME: &'static str = "redlatch-runner";
+    const ABOUT: &'static str = "The runner of a redlatch organism: runs checks in a sandbox";
+    const EXAMPLE_SETTING: &'static str = "slots=4";
+
+    type Config = RunnerConfig;
+    type Files = Files;
+    type Process = Process;
+
+    fn settings(config: &RunnerConfig) -> Settings<'_> {
+        Settings {
+            logs: &config.logs,
+            diagnostics: config.listen.diagnostics,
+        }
+    }
+
+    fn host_resources(config: &RunnerConfig) -> HostResources<'_> {
+        HostResources {
+            data: Some(&config.data),
+            addresses: Vec::new(),
+        }
+    }
+
+    fn read(config: &RunnerConfig) -> Result<Files, Failure> {
+        let usage = |text: String| Err(Failure::new(ExitCode::Usage, text));
+        if config.data.as_os_str().is_empty() {
+            return usage("`data` is not set".to_owned());
+        }
+        if !(1..=SLOTS_MAX).contains(&config.slots) {
+            return usage(format!("`slots` must be 1 to {SLOTS_MAX}"));
+        }
+        let client = Client::open(config.client()).map_err(of_client)?;
+        let identity = client.credentials().identity();
+        if identity.role != Role::Runner {
+            return usage(format!(
+                "the certificate is that of {}, and not of a runner",
+                identity.short()
+            ));
+        }
+        keys::load_key(&config.signing_key)?;
+        let hidden = [&config.signing_key, &config.tls.key, &config.data];
+        let isolation = Isolation::find(&config.sandbox, &hidden.map(|it| it.as_path()))?;
+        if let (Isolation::None(reason), OrganismKind::Production) =
+            (&isolation, client.genesis.kind)
+        {
+            return Err(Failure::new(
+                ExitCode::Usage,
+                format!("checks cannot be isolated: {reason}"),
+            )
+            .hint("install bubblewrap 0.8 or later, and allow user namespaces"));
+        }
+        Ok(Files { client, isolation })
+    }
+
+    fn flaws(config: &RunnerConfig, _: &Files) -> Vec<Flaw> {
+        Addresses::default()
+            .table("nodes", &config.nodes)
+            .flaws(&config.genesis)
+    }
+
+    fn credentials(files: &Files) -> &Credentials {
+        files.client.credentials()
+    }
+
+    fn remarks(files: &Files) -> Vec<String> {
+        files
+            .isolation
+            .warning()
+            .map(|it| format!("warning: {it}"))
+            .into_iter()
+            .collect()
+    }
+
+    async fn start(
+        config: RunnerConfig,
+        files: Files,
+        diagnostics: Diagnostics,
+        _: &Condition,
+    ) -> Result<Process, Failure> {
+        let data = DataFolder::open(&config.data)?;
+        if let Some(warning) = files.isolation.warning() {
+            tracing::warn!("{warning}");
+            diagnostics
+                .readiness
+                .condition("isolation", "")
+                .noted(warning);
+        }
+        let sandbox = Bubblewrap::new(config.sandbox.clone(), files.isolation, &config.data)?;
+        let slots = config.slots;
+        let worker = Arc::new(ClientWorker::new(files.client, sandbox, config));
+        let pull = Pull::new(Arc::clone(&worker) as _, slots, random(), &diagnostics);
+        tracing::info!(slots, "running");
+        Ok(Process {
+            pull,
+            worker,
+            _data: data,
+        })
+    }
+
+    async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
+        // The leader gives the running jobs to other runners.
+        tokio::select! {
+            biased;
+            () = stop => {}
+            () = process.pull.run() => {}
+            () = process.worker.fill_caches() => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,160 @@
+//! The jobs of the real process, and the filling of its caches.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use redlatch_client::runner::ProvenJob;
+use redlatch_client::{Client, Failure};
+use redlatch_link::nodes::Nodes;
+use redlatch_link::world;
+use redlatch_proto::v1::job::Kind;
+use redlatch_types::records::GateVerdict;
+use redlatch_types::{Digest, MissionNumber};
+
+use crate::config::RunnerConfig;
+use crate::pull::Worker;
+use crate::sandbox::Bubblewrap;
+
+/// How often an idle runner looks whether a commit has landed.
+const FILL_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a job may take besides its command. After that another runner gets it.
+const OVERHEAD_MAX: Duration = Duration::from_secs(10 * 60);
+
+/// Runs jobs with a client and a sandbox.
+pub struct ClientWorker {
+    client: Client,
+    sandbox: Bubblewrap,
+    config: RunnerConfig,
+    /// The passed jobs whose commits may land, by the digest of their check.
+    passed: Mutex<BTreeMap<Digest, ProvenJob>>,
+    busy: AtomicUsize,
+}
+
+/// Counts a job for as long as it runs.
+struct Busy<'a>(&'a AtomicUsize);
+
+impl Drop for Busy<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl ClientWorker {
+    /// A worker without jobs.
+    pub fn new(client: Client, sandbox: Bubblewrap, config: RunnerConfig) -> ClientWorker {
+        ClientWorker {
+            client,
+            sandbox,
+            config,
+            passed: Mutex::default(),
+            busy: AtomicUsize::new(0),
+        }
+    }
+
+    fn passed(&self) -> MutexGuard<'_, BTreeMap<Digest, ProvenJob>> {
+        self.passed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn check(&self, key: Vec<u8>) -> Result<bool, Failure> {
+        let proven = self.client.proven_job(key).await?;
+        let check = &proven.job.check;
+        let verdict = within(
+            check.time_limit_seconds,
+            self.client.run_check(&proven, &self.sandbox),
+        )
+        .await?;
+        tracing::info!(repository = %check.repository, check = %check.name, %verdict, "reported a check");
+        if verdict == GateVerdict::Passed && self.config.sandbox.cache {
+            self.passed().insert(check.digest(), proven);
+        }
+        Ok(verdict == GateVerdict::Passed)
+    }
+
+    async fn mission(&self, mission: MissionNumber) -> Result<bool, Failure> {
+        let (allowed, seconds) = (
+            &self.config.allowed_commands,
+            self.config.mission_time_limit,
+        );
+        let holds = within(
+            seconds,
+            self.client
+                .serve_mission(mission, &self.sandbox, allowed, seconds),
+        )
+        .await?;
+        tracing::info!(mission = %mission.id(), holds, "verified a claim");
+        Ok(holds)
+    }
+
+    /// Runs each check that has passed here once more on the head of its branch, after that has moved. Begins only while
+    /// no job runs. Never returns.
+    pub async fn fill_caches(&self) {
+        let mut filled: BTreeMap<Digest, String> = BTreeMap::new();
+        loop {
+            world::sleep(FILL_INTERVAL).await;
+            let passed = self.passed().clone();
+            for (key, job) in passed {
+                let is_idle = self.busy.load(Ordering::Relaxed) == 0;
+                let head = is_idle
+                    .then(|| job.landed_commit().ok())
+                    .flatten()
+                    .flatten();
+                let is_new =
+                    |head: &String| filled.get(&key) != Some(head) && *head != job.base_commit();
+                let Some(head) = head.filter(is_new) else {
+                    continue;
+                };
+                self.passed().remove(&key);
+                match job.fill_cache(&head, &self.sandbox).await {
+                    Ok(verdict) => {
+                        tracing::info!(commit = head, %verdict, "ran a check to fill its cache")
+                    }
+                    Err(failure) => tracing::warn!(%failure, "cannot fill a cache"),
+                }
+                filled.insert(key, head);
+            }
+        }
+    }
+}
+
+async fn within<T>(
+    seconds: u64,
+    job: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let ended = world::timeout(
+        Duration::from_secs(seconds).saturating_add(OVERHEAD_MAX),
+        job,
+    )
+    .await;
+    ended.unwrap_or_else(|_| {
+        Err(Failure::new(
+            redlatch_client::ExitCode::Unavailable,
+            "git or the nodes took too long",
+        ))
+    })
+}
+
+impl Worker for ClientWorker {
+    fn nodes(&self) -> BoxFuture<'_, Nodes> {
+        Box::pin(async {
+            self.client
+                .for_call()
+                .await
+                .map_or_else(|_| self.client.nodes.clone(), |it| it.nodes)
+        })
+    }
+
+    fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
+        Box::pin(async move {
+            self.busy.fetch_add(1, Ordering::Relaxed);
+            let _busy = Busy(&self.busy);
+            let result = match job {
+                Kind::Check(key) => self.check(key).await,
+                Kind::Mission(number) => self.mission(MissionNumber(number)).await,
+            };
+            result.map_err(|failure| failure.to_string())
+        })
+    }
+}

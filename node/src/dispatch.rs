@@ -1,0 +1,242 @@
+//! Shares the open jobs among the runners that ask for work.
+//!
+//! Only the leader's memory knows who runs what. A job is free again when its runner is silent for [`LEASE`]. A new
+//! leader learns the running jobs from the next calls. Two runners may then run one job, and the first result counts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_journal::checks::CheckJob;
+use redlatch_journal::mission::NextAct;
+use redlatch_journal::{Authority, IndexKey};
+use redlatch_link::world::Monotonic;
+use redlatch_proto::v1;
+use redlatch_proto::v1::job::Kind;
+use redlatch_types::records::ClientIdentityV1;
+use redlatch_types::{Digest, SubjectId};
+
+/// How long a silent runner keeps its jobs.
+const LEASE: Duration = Duration::from_secs(10);
+
+/// A job that one runner may take.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenJob {
+    id: Digest,
+    kind: Kind,
+    /// For whom the job is.
+    subject: SubjectId,
+    /// State time of the request.
+    since: u64,
+}
+
+/// What a runner has said in its last call.
+#[derive(Debug)]
+struct Runner {
+    name: SubjectId,
+    heard_at: Monotonic,
+    jobs: Vec<Vec<u8>>,
+    skipped: Vec<Vec<u8>>,
+}
+
+/// The runners that have asked for work recently.
+#[derive(Debug, Default)]
+pub(crate) struct Dispatch {
+    /// By instance.
+    runners: BTreeMap<(SubjectId, Digest), Runner>,
+    /// Number of the last job that each subject has got. The subject with the lowest one is next, so no subject can
+    /// keep the runners from the others.
+    turns: BTreeMap<SubjectId, u64>,
+    last_turn: u64,
+}
+
+/// The id under which runners know one try of a check.
+pub(crate) fn try_id(job: &CheckJob) -> Digest {
+    Digest::of_parts(&[&job.request.job_id().0, &job.request_id.0.0])
+}
+
+/// The jobs that this runner may run now. A stop takes the jobs in its scope away.
+pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec<OpenJob> {
+    let checks = authority.checks.values().filter_map(|job| {
+        let check = authority.open_check(job)?;
+        let is_free = |subject| {
+            authority
+                .check_stopped_by(&job.request.land, subject)
+                .is_none()
+        };
+        let may_run = authority
+            .governance
+            .as_ref()?
+            .may_check(runner, check, &job.requester);
+        (may_run && is_free(&job.requester) && is_free(&runner.subject_id)).then(|| OpenJob {
+            id: try_id(job),
+            kind: Kind::Check(IndexKey::Origin(job.requester.clone(), job.request_id).to_bytes()),
+            subject: job.requester.clone(),
+            since: job.requested_at,
+        })
+    });
+    let missions = authority.missions.iter().flat_map(|it| &it.live);
+    let missions = missions.filter_map(|(number, mission)| {
+        let is_due = authority.mission_next_act(*number) == Some(NextAct::Verify)
+            && authority.mission_stopped_by(*number).is_none();
+        is_due.then_some(())?;
+        let claim = mission.path.last()?.claim.as_ref()?;
+        Some(OpenJob {
+            id: Digest::of_parts(&[&mission.receipt_reference(*number)?.0, &claim.value.0]),
+            kind: Kind::Mission(number.0),
+            subject: mission.agent.clone(),
+            since: 0,
+        })
+    });
+    checks.chain(missions).collect()
+}
+
+impl Dispatch {
+    /// Answers a runner. `open` are the jobs that it may run.
+    pub(crate) fn answer(
+        &mut self,
+        name: &SubjectId,
+        instance: Digest,
+        request: v1::WorkRequest,
+        open: &[OpenJob],
+        now: Monotonic,
+    ) -> v1::WorkResponse {
+        let key = (name.clone(), instance);
+        self.runners
+            .retain(|it, runner| *it != key && now.since(runner.heard_at) < LEASE);
+        let is_open = |id: &Vec<u8>| open.iter().any(|it| it.id.0[..] == id[..]);
+        let (mut jobs, ended): (Vec<_>, Vec<_>) = request.running.into_iter().partition(is_open);
+        let is_free = |job: &&OpenJob| {
+            let taken = self.runners.values().flat_map(|it| &it.jobs);
+            !taken
+                .chain(&jobs)
+                .chain(&request.skipped)
+                .any(|id| id[..] == job.id.0)
+        };
+        let free = open.iter().filter(|_| request.has_room).filter(is_free);
+        let next = free.min_by_key(|it| (self.turns.get(&it.subject), it.since));
+        if let Some(job) = next {
+            self.last_turn += 1;
+            self.turns.insert(job.subject.clone(), self.last_turn);
+            jobs.push(job.id.0.to_vec());
+        }
+        let has_namesake = self.runners.values().any(|it| it.name == *name);
+        let runner = Runner {
+            name: name.clone(),
+            heard_at: now,
+            jobs,
+            skipped: request.skipped,
+        };
+        self.runners.insert(key, runner);
+        v1::WorkResponse {
+            job: next.map(|it| v1::Job {
+                id: it.id.0.to_vec(),
+                kind: Some(it.kind.clone()),
+            }),
+            ended,
+            has_namesake,
+        }
+    }
+
+    /// The runner that runs a job.
+    pub(crate) fn runner_of(&self, job: &Digest) -> Option<&SubjectId> {
+        let mut runners = self.alive();
+        Some(
+            &runners
+                .find(|it| it.jobs.iter().any(|id| id[..] == job.0))?
+                .name,
+        )
+    }
+
+    /// The runners that have not skipped a job.
+    pub(crate) fn willing(&self, job: &Digest) -> Vec<&SubjectId> {
+        let willing = self
+            .alive()
+            .filter(|it| it.skipped.iter().all(|id| id[..] != job.0));
+        willing.map(|it| &it.name).collect()
+    }
+
+    fn alive(&self) -> impl Iterator<Item = &Runner> {
+        self.runners
+            .values()
+            .filter(|it| it.heard_at.elapsed() < LEASE)
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+
+    fn job(number: u8, subject: &str) -> OpenJob {
+        OpenJob {
+            id: Digest([number; 32]),
+            kind: Kind::Mission(number.into()),
+            subject: subject.parse().expect("a name"),
+            since: number.into(),
+        }
+    }
+
+    /// The process `instance` of the one runner asks, while it runs these jobs.
+    fn ask(
+        dispatch: &mut Dispatch,
+        instance: u8,
+        running: &[u8],
+        open: &[OpenJob],
+        now: Monotonic,
+    ) -> v1::WorkResponse {
+        let request = v1::WorkRequest {
+            running: running.iter().map(|it| vec![*it; 32]).collect(),
+            has_room: running.is_empty(),
+            ..v1::WorkRequest::default()
+        };
+        let name = "runner".parse().expect("a name");
+        dispatch.answer(&name, Digest([instance; 32]), request, open, now)
+    }
+
+    fn given(answer: &v1::WorkResponse) -> Option<u8> {
+        answer.job.as_ref().map(|it| it.id[0])
+    }
+
+    #[test]
+    fn two_processes_with_one_name_get_different_jobs_and_a_repeat_gets_the_same() {
+        let (mut dispatch, now) = (Dispatch::default(), Monotonic::now());
+        let open = [job(1, "agent"), job(2, "agent")];
+        assert_eq!(given(&ask(&mut dispatch, 1, &[], &open, now)), Some(1));
+        assert_eq!(given(&ask(&mut dispatch, 1, &[], &open, now)), Some(1));
+        let second = ask(&mut dispatch, 2, &[], &open, now);
+        assert_eq!((given(&second), second.has_namesake), (Some(2), true));
+        assert_eq!(given(&ask(&mut dispatch, 3, &[], &open, now)), None);
+    }
+
+    #[test]
+    fn a_job_is_free_again_only_after_its_runner_is_silent() {
+        let (mut dispatch, start) = (Dispatch::default(), Monotonic::now());
+        let open = [job(1, "agent")];
+        // A new leader learns the job from the runner.
+        ask(&mut dispatch, 1, &[1], &open, start);
+        assert_eq!(
+            given(&ask(&mut dispatch, 2, &[], &open, start.plus(LEASE / 2))),
+            None
+        );
+        assert_eq!(
+            given(&ask(&mut dispatch, 2, &[], &open, start.plus(LEASE))),
+            Some(1)
+        );
+        assert_eq!(
+            ask(&mut dispatch, 2, &[1], &[], start.plus(LEASE)).ended,
+            [[1; 32]]
+        );
+    }
+
+    #[test]
+    fn a_subject_with_many_jobs_does_not_keep_another_one_waiting() {
+        let (mut dispatch, now) = (Dispatch::default(), Monotonic::now());
+        let open = [
+            job(1, "flood"),
+            job(2, "flood"),
+            job(3, "flood"),
+            job(4, "agent"),
+        ];
+        assert_eq!(given(&ask(&mut dispatch, 1, &[], &open, now)), Some(1));
+        assert_eq!(given(&ask(&mut dispatch, 1, &[], &open[1..], now)), Some(4));
+    }
+}

@@ -1,0 +1,163 @@
+//! The leader's answers about named checks: the jobs and results of a commit, and the next job of a runner.
+
+use redlatch_journal::checks::CheckJob;
+use redlatch_journal::{Authority, IndexKey};
+use redlatch_link::world::Monotonic;
+use redlatch_link::{PeerIdentity, Role};
+use redlatch_proto::answer::NoAnswer;
+use redlatch_proto::v1;
+use redlatch_raft::engine::{Engine, StorageFault};
+use redlatch_types::event::Event;
+use redlatch_types::records::GateReceiptV1;
+use redlatch_types::{Canonical, Digest, Envelope, SubjectId};
+use tonic::Status;
+
+use super::{NodeContext, digest};
+use crate::answer;
+use crate::dispatch::{Dispatch, open_jobs, try_id};
+
+/// Most results of one commit that are read.
+const RESULTS_MAX: usize = 128;
+/// Most jobs that a runner names in one call.
+const NAMED_JOBS_MAX: usize = 1_024;
+
+/// The result of one try.
+pub(super) struct Reported {
+    position: u64,
+    pub(super) runner: SubjectId,
+    pub(super) receipt: GateReceiptV1,
+    envelope: Envelope,
+}
+
+/// The jobs and results of a candidate.
+pub(super) fn checks<E: Engine>(
+    context: &NodeContext<E>,
+    request: &v1::ChecksRequest,
+) -> Result<v1::ChecksResponse, Status> {
+    check_leads(context)?;
+    let candidate = digest("candidate", &request.candidate)?;
+    let jobs = context.raft.read(|state| {
+        let (all, dispatch) = (state.authority.checks.values(), context.dispatch());
+        let own = all.filter(|it| it.request.land.candidate_digest() == candidate);
+        own.map(|it| listed(&state.authority, &dispatch, it))
+            .collect()
+    });
+    let results = results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
+    Ok(v1::ChecksResponse {
+        jobs,
+        is_cut: results.len() == RESULTS_MAX,
+        results: results
+            .into_iter()
+            .map(|it| v1::CheckResult {
+                runner: it.runner.to_string(),
+                receipt: it.envelope.to_canonical(),
+                position: it.position,
+            })
+            .collect(),
+    })
+}
+
+fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::CheckJob {
+    let governance = authority.governance.as_ref();
+    let check = governance.and_then(|it| it.requested_check(&job.request));
+    let running = dispatch.runner_of(&try_id(job));
+    let state = match &job.result {
+        None if authority.open_check(job).is_none() => "void",
+        None if running.is_some() => "running",
+        None => "waiting",
+        Some(result) if !result.has_passed => "failed",
+        Some(_) if authority.passed_check(job, &job.requester).is_some() => "passed",
+        Some(_) => "void",
+    };
+    let may_run = |name: &SubjectId| {
+        let runner = governance.and_then(|it| it.enrolled(name));
+        runner.is_some_and(|it| {
+            governance
+                .zip(check)
+                .is_some_and(|(rules, check)| rules.may_check(it, check, &job.requester))
+        }) && authority
+            .check_stopped_by(&job.request.land, name)
+            .is_none()
+    };
+    let runner = job.result.as_ref().map(|it| &it.runner).or(running);
+    let stop = authority.check_stopped_by(&job.request.land, &job.requester);
+    v1::CheckJob {
+        id: job.request.job_id().0.to_vec(),
+        name: check.map(|it| it.name.to_string()).unwrap_or_default(),
+        state: state.to_owned(),
+        runner: runner.map(ToString::to_string).unwrap_or_default(),
+        receipt: job
+            .result
+            .as_ref()
+            .map(|it| it.receipt.to_canonical())
+            .unwrap_or_default(),
+        stopped_by: stop.map_or("", |it| it.code()).to_owned(),
+        has_runner: dispatch.willing(&try_id(job)).into_iter().any(may_run),
+    }
+}
+
+/// The results of all tries of a candidate, oldest first.
+pub(super) fn results<E: Engine>(
+    context: &NodeContext<E>,
+    candidate: Digest,
+) -> Result<Vec<Reported>, StorageFault> {
+    let key = |byte| IndexKey::CheckResult(candidate, Digest([byte; 32])).to_bytes();
+    let mut positions = context
+        .raft
+        .find_between(&key(0), &key(0xff), RESULTS_MAX)?;
+    positions.sort_unstable();
+    let mut results = Vec::new();
+    for position in positions {
+        let leaf = context.raft.leaf(position)?.unwrap_or_default();
+        if let Ok(Event::CheckReported(runner, receipt, envelope)) = Event::from_canonical(&leaf) {
+            results.push(Reported {
+                position,
+                runner,
+                receipt: *receipt,
+                envelope,
+            });
+        }
+    }
+    Ok(results)
+}
+
+/// The next job of a runner.
+pub(super) fn work<E: Engine>(
+    context: &NodeContext<E>,
+    caller: &PeerIdentity,
+    request: v1::WorkRequest,
+) -> Result<v1::WorkResponse, Status> {
+    check_leads(context)?;
+    let instance = digest("instance", &request.instance)?;
+    let mut named = request.running.iter().chain(&request.skipped);
+    if named.clone().count() > NAMED_JOBS_MAX || named.any(|it| it.len() != 32) {
+        return Err(NoAnswer::Invalid.status(format!(
+            "name at most {NAMED_JOBS_MAX} jobs, each by 32 bytes"
+        )));
+    }
+    let found = context.raft.read(|state| {
+        let runner = state
+            .authority
+            .governance
+            .as_ref()?
+            .enrolled(&caller.name.parse().ok()?)?;
+        Some((
+            runner.subject_id.clone(),
+            open_jobs(&state.authority, runner),
+        ))
+    });
+    let Some((name, open)) = found.filter(|_| caller.role == Role::Runner) else {
+        return Err(NoAnswer::Denied.status(format!("{} is not an enrolled runner", caller.name)));
+    };
+    Ok(context
+        .dispatch()
+        .answer(&name, instance, request, &open, Monotonic::now()))
+}
+
+fn check_leads<E: Engine>(context: &NodeContext<E>) -> Result<(), Status> {
+    if context.raft.leads() {
+        return Ok(());
+    }
+    let leader = context.raft.leader().and_then(|id| context.name_of(id));
+    Err(NoAnswer::not_leader(leader.as_deref()))
+}

@@ -1,0 +1,40 @@
+//! Reads the named checks of a commit, and gets work for a runner.
+
+use std::time::Duration;
+
+use redlatch_proto::v1;
+use redlatch_types::Digest;
+
+use super::{CallError, Client, Nodes};
+
+impl Nodes {
+    /// Returns the leader's jobs and results for a candidate, unproven.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn checks(
+        &self,
+        candidate: Digest,
+        time_left: Duration,
+    ) -> Result<v1::ChecksResponse, CallError> {
+        let ask = async |client: &mut Client, it| client.checks(it).await;
+        let candidate = candidate.0.to_vec();
+        Ok(self
+            .ask(v1::ChecksRequest { candidate }, time_left, ask)
+            .await?
+            .1)
+    }
+
+    /// Tells the leader what a runner does, and returns its next job, unproven.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn work(
+        &self,
+        request: v1::WorkRequest,
+        time_left: Duration,
+    ) -> Result<v1::WorkResponse, CallError> {
+        let ask = async |client: &mut Client, it| client.work(it).await;
+        Ok(self.ask(request, time_left, ask).await?.1)
+    }
+}

@@ -1,0 +1,288 @@
+//! Named checks: what persons require of a landing, how its proposer asks for a run, and what a runner adds to its
+//! receipt.
+//!
+//! ```text
+//!   constitution ──CheckV1──▶ agent ──CheckRequestV1──▶ journal ──CheckJobV1──▶ runner ──GateReceiptV1──▶ journal
+//! ```
+
+use minicbor::{Decode, Encode};
+
+use super::action::{GitRef, LandPayload};
+use super::base::Text;
+use super::gate::GateReceiptV1;
+use crate::bytes::{Bytes, Digest};
+use crate::codec::Canonical;
+use crate::ids::{EventId, Name, SubjectId};
+use crate::limits::{CHECK_LISTED_MAX, CHECK_SECONDS_MAX};
+use crate::pattern::Pattern;
+
+/// A check that every landing on some refs must pass. It is a part of the constitution.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckV1 {
+    /// The repository.
+    #[n(0)]
+    pub repository: Name,
+    /// Name of the check, unique in the repository.
+    #[n(1)]
+    pub name: Name,
+    /// Beginnings of the full names of the refs.
+    #[n(2)]
+    pub ref_prefixes: Vec<Text>,
+    /// The command, for `/bin/sh`.
+    #[n(3)]
+    pub command: Text,
+    /// How long the command may run.
+    #[n(4)]
+    pub time_limit_seconds: u64,
+    /// The runners whose receipts count.
+    #[n(5)]
+    pub runners: Vec<SubjectId>,
+    /// Patterns of the files and folders that define what the command checks. Persons decide a landing that changes one.
+    #[n(6)]
+    pub defining_paths: Vec<Text>,
+}
+
+/// Why a check cannot be in a constitution.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum BadCheck {
+    /// `ref_prefixes`.
+    #[error("it needs 1 to {CHECK_LISTED_MAX} refs that begin with refs/heads/")]
+    Refs,
+    /// `command`.
+    #[error("its command is empty")]
+    Command,
+    /// `time_limit_seconds`.
+    #[error("its time limit must be 1 to {CHECK_SECONDS_MAX} seconds")]
+    TimeLimit,
+    /// `runners`.
+    #[error("it needs 1 to {CHECK_LISTED_MAX} runners")]
+    Runners,
+    /// `defining_paths`.
+    #[error(
+        "it can have {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts"
+    )]
+    Paths,
+}
+
+impl CheckV1 {
+    /// Digest of the definition. A receipt binds it.
+    pub fn digest(&self) -> Digest {
+        Digest::of(&self.to_canonical())
+    }
+
+    /// Whether a landing on this ref needs the check.
+    pub fn covers(&self, branch: &GitRef) -> bool {
+        let mut prefixes = self.ref_prefixes.iter();
+        self.repository == branch.repository
+            && prefixes.any(|it| branch.reference.as_str().starts_with(it.as_str()))
+    }
+
+    /// The first of `paths` that is a defining path, or lies in one. Letter case is ignored, because some programs and
+    /// file systems ignore it.
+    pub fn first_defining<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+        let texts = self
+            .defining_paths
+            .iter()
+            .map(|it| it.as_str().to_lowercase());
+        let texts = texts.flat_map(|it| [format!("{it}/**"), it]);
+        let patterns: Vec<_> = texts.map(|it| Pattern::new(&it)).collect();
+        paths.into_iter().find(|path| {
+            let path = path.to_lowercase();
+            // A pattern that cannot be read counts as changed.
+            patterns
+                .iter()
+                .any(|it| it.as_ref().map_or(true, |it| it.matches(&path)))
+        })
+    }
+
+    /// Checks the fields.
+    ///
+    /// # Errors
+    /// [`BadCheck`] names the first invalid field.
+    pub fn validate(&self) -> Result<(), BadCheck> {
+        let is_bounded = |len: usize| (1..=CHECK_LISTED_MAX).contains(&len);
+        let is_branch = |it: &Text| it.as_str().starts_with("refs/heads/");
+        let is_pattern = |it: &Text| Pattern::new(it.as_str()).is_ok();
+        if !is_bounded(self.ref_prefixes.len()) || !self.ref_prefixes.iter().all(is_branch) {
+            Err(BadCheck::Refs)
+        } else if self.command.as_str().trim().is_empty() {
+            Err(BadCheck::Command)
+        } else if !(1..=CHECK_SECONDS_MAX).contains(&self.time_limit_seconds) {
+            Err(BadCheck::TimeLimit)
+        } else if !is_bounded(self.runners.len()) {
+            Err(BadCheck::Runners)
+        } else if self.defining_paths.len() > CHECK_LISTED_MAX
+            || !self.defining_paths.iter().all(is_pattern)
+        {
+            Err(BadCheck::Paths)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// The protected branch that a new branch has left, and its head.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct BaseV1 {
+    /// Full name of the branch.
+    #[n(0)]
+    pub reference: Text,
+    /// Full object id of its head in the journal.
+    #[n(1)]
+    pub head: Bytes,
+}
+
+impl LandPayload {
+    /// The commit with which the candidate is compared: the old head, or else the head of `base`. Empty without both.
+    pub fn base_commit<'a>(&'a self, base: Option<&'a BaseV1>) -> &'a Bytes {
+        base.map_or(&self.old, |it| &it.head)
+    }
+}
+
+/// A proposer asks the runners for one check of a landing.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckRequestV1 {
+    /// The landing.
+    #[n(0)]
+    pub land: LandPayload,
+    /// Where a new branch begins.
+    #[n(1)]
+    pub base_optional: Option<BaseV1>,
+    /// Digest of the check's definition.
+    #[n(2)]
+    pub definition_digest: Digest,
+}
+
+impl CheckRequestV1 {
+    /// The commit with which the candidate is compared.
+    pub fn base_commit(&self) -> &Bytes {
+        self.land.base_commit(self.base_optional.as_ref())
+    }
+
+    /// Id of the job. All requests for one check of one commit on one base have the same id.
+    pub fn job_id(&self) -> Digest {
+        job_id(
+            &self.land.candidate_digest(),
+            self.base_commit(),
+            &self.definition_digest,
+        )
+    }
+}
+
+fn job_id(candidate: &Digest, base: &Bytes, definition: &Digest) -> Digest {
+    Digest::of_parts(&[
+        b"redlatch/v1/check-job\0",
+        &candidate.0,
+        &definition.0,
+        &base.0,
+    ])
+}
+
+/// A request that the journal has accepted, with all that a runner needs.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckJobV1 {
+    /// The request.
+    #[n(0)]
+    pub request: CheckRequestV1,
+    /// The definition that it names.
+    #[n(1)]
+    pub check: CheckV1,
+    /// Path or URL of the repository, if persons have added it.
+    #[n(2)]
+    pub url_optional: Option<Text>,
+}
+
+/// The part of a receipt that is about a named check.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckedV1 {
+    /// Digest of the check's definition.
+    #[n(0)]
+    pub definition_digest: Digest,
+    /// Full object id of the commit with which the runner compared the candidate. Empty for the empty tree.
+    #[n(1)]
+    pub base_commit: Bytes,
+    /// Whether a defining path differs between the two.
+    #[n(2)]
+    pub is_redefined: bool,
+    /// Event id of the request, so that the result of one try cannot answer another one.
+    #[n(3)]
+    pub request_id: EventId,
+}
+
+impl GateReceiptV1 {
+    /// Id of the job that the receipt answers. `None` unless it is about a named check.
+    pub fn job_id(&self) -> Option<Digest> {
+        let it = self.check_optional.as_ref()?;
+        Some(job_id(
+            &self.release_candidate_digest,
+            &it.base_commit,
+            &it.definition_digest,
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(paths: &[&str]) -> CheckV1 {
+        CheckV1 {
+            repository: "demo".parse().expect("a name"),
+            name: "test".parse().expect("a name"),
+            ref_prefixes: vec![Text::lossy("refs/heads/main")],
+            command: Text::lossy("make test"),
+            time_limit_seconds: 60,
+            runners: vec!["runner".parse().expect("a name")],
+            defining_paths: paths.iter().map(|it| Text::lossy(it)).collect(),
+        }
+    }
+
+    #[test]
+    fn a_defining_path_covers_its_folder_and_every_letter_case() {
+        let check = check(&["Makefile", ".cargo", "**/conftest.py"]);
+        for path in [
+            "makefile",
+            ".cargo/config.toml",
+            "conftest.py",
+            "a/b/conftest.py",
+        ] {
+            assert_eq!(check.first_defining(["src/lib.rs", path]), Some(path));
+        }
+        assert_eq!(
+            check.first_defining(["a/Makefile", "Makefile.am", ".cargo2/x"]),
+            None
+        );
+    }
+
+    #[test]
+    fn refuses_each_invalid_field() {
+        let fault = |change: fn(&mut CheckV1)| {
+            let mut check = check(&[]);
+            change(&mut check);
+            check.validate().err()
+        };
+        assert_eq!(fault(|_| {}), None);
+        assert_eq!(
+            fault(|it| it.ref_prefixes = vec![Text::lossy("main")]),
+            Some(BadCheck::Refs)
+        );
+        assert_eq!(
+            fault(|it| it.command = Text::lossy(" ")),
+            Some(BadCheck::Command)
+        );
+        assert_eq!(
+            fault(|it| it.time_limit_seconds = 0),
+            Some(BadCheck::TimeLimit)
+        );
+        assert_eq!(fault(|it| it.runners.clear()), Some(BadCheck::Runners));
+        assert_eq!(
+            fault(|it| it.defining_paths = vec![Text::lossy("./a")]),
+            Some(BadCheck::Paths)
+        );
+    }
+}

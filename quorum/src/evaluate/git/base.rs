@@ -1,0 +1,122 @@
+//! Finds the commit with which a candidate is compared, and shows other evaluators the difference.
+
+use redlatch_types::records::SovereignActionIntentV1;
+
+use super::command::GitFault;
+use super::{LandingRefs, ObjectId, Quarantine, walk};
+
+/// What a candidate adds, as text.
+pub(in crate::evaluate) struct Patch {
+    /// The messages of the new commits, oldest first.
+    pub(in crate::evaluate) messages: String,
+    /// The difference. No file counts as binary, because one byte could then hide its content.
+    pub(in crate::evaluate) diff: String,
+    pub(in crate::evaluate) paths: Vec<String>,
+}
+
+impl Quarantine {
+    /// The commit at which a new branch leaves the branch that its intent names, or else the default branch. `None` if
+    /// there is none, so that the whole tree counts as changed. The candidate must be fetched.
+    pub(super) async fn fork_point(
+        &self,
+        intent: &SovereignActionIntentV1,
+        new: &ObjectId,
+    ) -> Option<ObjectId> {
+        let named = intent.base_optional.as_ref();
+        let reference = named.map_or("HEAD", |it| it.reference.as_str());
+        let present = self.branch(new.format(), reference).await.ok()?;
+        let head = named.map_or(Some(present), |it| ObjectId::new(&it.head.0))?;
+        let arguments = ["merge-base", &head.to_string(), &new.to_string()].map(str::to_owned);
+        let found = self
+            .git(new.format())
+            .await
+            .ok()?
+            .run("merge-base", &arguments)
+            .await
+            .ok()?;
+        ObjectId::of_line(&found.stdout)
+    }
+
+    /// The paths in which a landing differs from the base of its checks.
+    ///
+    /// # Errors
+    /// A sentence that says what is missing.
+    pub(in crate::evaluate) async fn paths_against_base(
+        &self,
+        intent: &SovereignActionIntentV1,
+        landing: LandingRefs<'_>,
+        base: &[u8],
+    ) -> Result<Vec<String>, String> {
+        let paths = async {
+            let mut objects = self.candidate(landing).await?;
+            if let Some(named) = &intent.base_optional {
+                self.branch(landing.candidate.format(), named.reference.as_str())
+                    .await?;
+            }
+            let paths = walk::differing_paths(
+                &mut objects,
+                ObjectId::new(base).as_ref(),
+                landing.candidate,
+            )
+            .await?;
+            self.keep(objects);
+            Ok(paths)
+        };
+        paths.await.map_err(|fault: GitFault| fault.to_string())
+    }
+
+    /// The messages and the difference of a landing. `None` if they have more than `bytes_max` bytes.
+    ///
+    /// # Errors
+    /// A sentence that says what is missing.
+    pub(in crate::evaluate) async fn patch(
+        &self,
+        intent: &SovereignActionIntentV1,
+        landing: LandingRefs<'_>,
+        old: Option<ObjectId>,
+        bytes_max: u64,
+    ) -> Result<Option<Patch>, String> {
+        let patch = async {
+            let (new, mut objects) = (landing.candidate, self.candidate(landing).await?);
+            let old = match old {
+                Some(old) => Some(old),
+                None => self.fork_point(intent, new).await,
+            };
+            let paths = walk::differing_paths(&mut objects, old.as_ref(), new).await?;
+            self.keep(objects);
+            let git = self.git(new.format()).await?;
+            let range = old
+                .as_ref()
+                .map_or(new.to_string(), |old| format!("{old}..{new}"));
+            let log = ["log", "--reverse", "--format=commit %H%n%B", &range, "--"];
+            let Some(messages) = git.read("log", &log, bytes_max).await? else {
+                return Ok(None);
+            };
+            let empty_tree = new.format().id_of("tree", b"");
+            let old = old
+                .or(empty_tree)
+                .ok_or(GitFault::Unreadable("diff-tree"))?;
+            let diff = [
+                "-c",
+                "core.quotePath=false",
+                "diff-tree",
+                "-r",
+                "-p",
+                "--text",
+                "--no-renames",
+                &old.to_string(),
+                &new.to_string(),
+            ];
+            let diff = git
+                .read("diff-tree", &diff, bytes_max - messages.len() as u64)
+                .await?;
+            let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+            Ok(diff.map(|diff| Patch {
+                messages: text(&messages),
+                diff: text(&diff),
+                paths,
+            }))
+        };
+        patch.await.map_err(|fault: GitFault| fault.to_string())
+    }
+}

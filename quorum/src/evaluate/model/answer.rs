@@ -1,0 +1,84 @@
+//! The schema of a model's answer, and its conversion to a report.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::evaluate::{Report, json};
+
+/// The complete answer.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Answer {
+    findings: Vec<Finding>,
+    summary: String,
+    verdict: Verdict,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Finding {
+    file: String,
+    line: u32,
+    problem: String,
+}
+
+#[derive(Deserialize, PartialEq)]
+#[serde(rename_all = "lowercase")]
+enum Verdict {
+    Approve,
+    Reject,
+}
+
+/// The JSON schema of an answer. The verdict comes last, so that the model writes its reasons first.
+pub(super) fn schema() -> Value {
+    let object = |properties: Value| {
+        let required: Vec<&String> = properties
+            .as_object()
+            .into_iter()
+            .flat_map(|it| it.keys())
+            .collect();
+        json!({"type": "object", "properties": properties, "required": required, "additionalProperties": false})
+    };
+    let text = json!({"type": "string"});
+    let finding = object(json!({"file": text, "line": {"type": "integer"}, "problem": text}));
+    object(json!({
+        "findings": {"type": "array", "items": finding},
+        "summary": text,
+        "verdict": {"type": "string", "enum": ["approve", "reject"]},
+    }))
+}
+
+/// The verdict of `model` on a change of these paths.
+///
+/// # Errors
+/// A sentence, if the answer is not in the schema, or is not about this change.
+pub(super) fn read(bytes: &[u8], model: &str, paths: &[String]) -> Result<Report, String> {
+    let answer: Answer =
+        json::read(bytes).map_err(|fault| format!("the model's answer is invalid: {fault}"))?;
+    if answer.summary.trim().is_empty() {
+        return Err("the model's answer has no summary".to_owned());
+    }
+    let findings = answer
+        .findings
+        .iter()
+        .map(|it| format!("{}:{}: {}", it.file, it.line, it.problem));
+    let summary = |verb| [format!("{model} {verb}: {}", answer.summary)];
+    if answer.verdict == Verdict::Reject {
+        let against = summary("rejects").into_iter().chain(findings).collect();
+        return Ok(Report {
+            seen: Vec::new(),
+            against,
+        });
+    }
+    if let Some(other) = answer.findings.iter().find(|it| !paths.contains(&it.file)) {
+        return Err(format!(
+            "the model's answer is about {:?}, which the change does not touch",
+            other.file
+        ));
+    }
+    let seen = summary("approves").into_iter().chain(findings).collect();
+    Ok(Report {
+        seen,
+        against: Vec::new(),
+    })
+}

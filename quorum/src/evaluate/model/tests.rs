@@ -1,0 +1,245 @@
+//! Tests the evaluator against a server that follows the published formats of both providers.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::sync::mpsc;
+
+use redlatch_link::file::{self, Access};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::evaluate::config::EvaluateConfig;
+use crate::evaluate::git::tests::World;
+use crate::evaluate::testing::{land_case, scope};
+
+/// A status with more lines of the head, and a body.
+type Response = (&'static str, Value);
+
+/// A server that sends these responses, one for each connection. Returns its URL, and head and body of each request.
+fn serve(responses: Vec<Response>) -> (String, mpsc::Receiver<(String, Value)>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}/v1", listener.local_addr().expect("an address"));
+    let (sender, requests) = mpsc::channel();
+    std::thread::spawn(move || {
+        for ((status, body), stream) in responses.into_iter().zip(listener.incoming()) {
+            let mut reader = BufReader::new(stream.expect("a connection"));
+            let mut head = String::new();
+            while reader.read_line(&mut head).expect("a line") > 2 {}
+            let length = head
+                .lines()
+                .find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
+            let mut request = vec![0; length.expect("a length")];
+            reader.read_exact(&mut request).expect("a body");
+            sender
+                .send((head, serde_json::from_slice(&request).expect("JSON")))
+                .expect("a receiver");
+            let body = body.to_string();
+            let response = format!(
+                "HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}",
+                body.len()
+            );
+            reader
+                .get_mut()
+                .write_all(response.as_bytes())
+                .expect("sent");
+        }
+    });
+    (url, requests)
+}
+
+fn review(verdict: &str, file: &str) -> Value {
+    json!({"findings": [{"file": file, "line": 1, "problem": "a typo"}], "summary": "read", "verdict": verdict})
+}
+
+fn completion(content: &str, finish_reason: &str) -> Response {
+    let message = json!({"role": "assistant", "content": content, "refusal": null});
+    let choice = json!({"index": 0, "message": message, "finish_reason": finish_reason});
+    (
+        "200 OK",
+        json!({"id": "chatcmpl-1", "object": "chat.completion", "choices": [choice]}),
+    )
+}
+
+fn message(input: &Value, stop_reason: &str) -> Response {
+    let call = json!({"type": "tool_use", "id": "toolu_1", "name": "review", "input": input});
+    (
+        "200 OK",
+        json!({"type": "message", "role": "assistant", "content": [call], "stop_reason": stop_reason}),
+    )
+}
+
+/// The result for a change of the file `a`, and the requests that the server got.
+async fn judged(
+    config: ModelConfig,
+    responses: Vec<Response>,
+) -> (Result<Report, String>, Vec<(String, Value)>) {
+    let world = World::new();
+    let old = world.commit(&[("a", b"old\n")], &[]);
+    let new = world.commit(&[("a", b"\0hidden line\n")], &[&old]);
+    world.offer(&new);
+    let key_file = world.source().join("key");
+    file::create_file(&key_file, b"\xef\xbb\xbfsecret\r\n", Access::Private).expect("written");
+    let (url, requests) = serve(responses);
+    let config = ModelConfig {
+        url,
+        model: "small".into(),
+        key_file,
+        instructions: "Mind the style.".into(),
+        ..config
+    };
+    let evaluator = config.evaluator(&world.quarantine()).expect("valid");
+    let bytes = |id| hex::decode(id).expect("hex");
+    let result = evaluator
+        .evaluate(&land_case(&bytes(old), &bytes(new), vec![]))
+        .await;
+    (result, requests.try_iter().collect())
+}
+
+fn anthropic() -> ModelConfig {
+    ModelConfig {
+        api: Api::Anthropic,
+        ..ModelConfig::default()
+    }
+}
+
+#[tokio::test]
+async fn asks_in_the_format_of_openai_and_marks_the_change_as_data() {
+    let approval = completion(&review("approve", "a").to_string(), "stop");
+    let (result, requests) = judged(ModelConfig::default(), vec![approval]).await;
+    assert_eq!(
+        result.expect("judged").seen,
+        ["small approves: read", "a:1: a typo"]
+    );
+    let (head, body) = &requests[0];
+    assert!(head.contains("authorization: Bearer secret\r\n"), "{head}");
+    assert_eq!(body["response_format"]["json_schema"]["strict"], true);
+    let text = |at: usize| body["messages"][at]["content"].as_str().expect("text");
+    let mark = text(1).lines().next().expect("a line");
+    assert!(
+        text(0).contains(mark) && text(0).contains("Mind the style.") && text(1).ends_with(mark)
+    );
+    assert!(
+        text(1).contains("hidden line") && text(1).contains("\nchange\n"),
+        "{}",
+        text(1)
+    );
+}
+
+#[tokio::test]
+async fn asks_in_the_format_of_anthropic_and_reports_file_and_line() {
+    let (result, requests) = judged(
+        anthropic(),
+        vec![message(&review("reject", "a"), "tool_use")],
+    )
+    .await;
+    assert_eq!(
+        result.expect("judged").against,
+        ["small rejects: read", "a:1: a typo"]
+    );
+    let (head, body) = &requests[0];
+    assert!(
+        head.contains("x-api-key: secret\r\n") && head.contains("anthropic-version: 2023-06-01"),
+        "{head}"
+    );
+    assert_eq!(body["tool_choice"]["name"], body["tools"][0]["name"]);
+    assert_eq!(
+        body["tools"][0]["input_schema"]["required"],
+        json!(["findings", "summary", "verdict"])
+    );
+}
+
+#[tokio::test]
+async fn a_cut_malformed_or_foreign_answer_is_no_approval() {
+    let approval = review("approve", "a");
+    let twice = r#"{"findings": [], "summary": "s", "verdict": "reject", "verdict": "approve"}"#;
+    for (config, response, says) in [
+        (
+            ModelConfig::default(),
+            completion(&approval.to_string(), "length"),
+            "not finished",
+        ),
+        (
+            anthropic(),
+            message(&approval, "max_tokens"),
+            "not finished",
+        ),
+        (
+            ModelConfig::default(),
+            completion("I approve.", "stop"),
+            "invalid",
+        ),
+        (ModelConfig::default(), completion(twice, "stop"), "invalid"),
+        (
+            anthropic(),
+            message(&json!({"verdict": "approve"}), "tool_use"),
+            "invalid",
+        ),
+        (
+            anthropic(),
+            message(&review("approve", "b"), "tool_use"),
+            "does not touch",
+        ),
+        (
+            anthropic(),
+            ("401 Unauthorized", json!({"error": "secret"})),
+            "status 401",
+        ),
+    ] {
+        let fault = judged(config, vec![response]).await.0.expect_err(says);
+        assert!(fault.contains(says) && !fault.contains("secret"), "{fault}");
+    }
+}
+
+#[tokio::test]
+async fn a_diff_that_does_not_fit_is_not_sent() {
+    let config = ModelConfig {
+        input_bytes_max: 100,
+        ..anthropic()
+    };
+    let (result, requests) =
+        judged(config, vec![message(&review("approve", "a"), "tool_use")]).await;
+    assert!(
+        result
+            .expect_err("too large")
+            .contains("more than 100 bytes")
+    );
+    assert!(requests.is_empty());
+}
+
+#[tokio::test]
+async fn retries_unless_retry_after_is_beyond_the_deadline() {
+    let approval = || message(&review("approve", "a"), "tool_use");
+    let (result, requests) = judged(
+        anthropic(),
+        vec![("529 Overloaded\r\nretry-after: 1", json!({})), approval()],
+    )
+    .await;
+    assert_eq!(
+        (result.expect("judged").against.len(), requests.len()),
+        (0, 2)
+    );
+    for late in [
+        "429 Busy\r\nretry-after: 181",
+        "503 Busy\r\nretry-after: Fri, 31 Dec 2100 23:59:59 GMT",
+    ] {
+        let (result, requests) = judged(anthropic(), vec![(late, json!({})), approval()]).await;
+        assert!(result.expect_err("too late").contains("no time is left"));
+        assert_eq!(requests.len(), 1);
+    }
+}
+
+#[test]
+fn the_model_cannot_replace_git_or_evidence() {
+    let config = EvaluateConfig {
+        evaluators: vec!["model".into(), "git".into()],
+        ..EvaluateConfig::default()
+    };
+    let fault = config
+        .panel(std::path::Path::new("."), &[], scope().organism_id)
+        .err()
+        .expect("refused");
+    assert!(
+        fault.to_string().contains("needs git and evidence"),
+        "{fault}"
+    );
+}

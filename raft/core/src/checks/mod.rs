@@ -1,0 +1,196 @@
+//! Named checks: the requests that wait for a runner, and their results.
+//!
+//! ```text
+//!   request ─▶ job ─ a runner reports ─▶ result ─▶ the freeze of a landing demands it
+//!               ▲                          │
+//!               └──── another try ◀─ failed┘
+//! ```
+//!
+//! The journal does not know which runner works on a job. The first result counts.
+
+mod decide;
+
+use minicbor::{Decode, Encode};
+use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX};
+use redlatch_types::records::{
+    ActorKind, BaseV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef,
+    LandPayload,
+};
+use redlatch_types::{Envelope, EventId, Refusal, SubjectId};
+
+pub(crate) use decide::{check_landing, report, request};
+
+use crate::authority::{Authority, Governance};
+use crate::decide::fence::{Target, fence};
+use crate::evolve::store_first_outcome;
+
+/// One check of one commit on one base.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckJob {
+    /// The last request.
+    #[n(0)]
+    pub request: CheckRequestV1,
+    /// Who sent it.
+    #[n(1)]
+    pub requester: SubjectId,
+    /// Its event id.
+    #[n(2)]
+    pub request_id: EventId,
+    /// Its state time.
+    #[n(3)]
+    pub requested_at: u64,
+    /// The answer to it.
+    #[n(4)]
+    pub result: Option<CheckResult>,
+}
+
+/// What the state keeps of a runner's receipt.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckResult {
+    /// The runner.
+    #[n(0)]
+    pub runner: SubjectId,
+    /// The receipt.
+    #[n(1)]
+    pub receipt: Envelope,
+    /// Whether the check has passed.
+    #[n(2)]
+    pub has_passed: bool,
+    /// Whether the commit changes a defining path of the check.
+    #[n(3)]
+    pub is_redefined: bool,
+}
+
+impl Governance {
+    /// The definition that a request names, if the constitution requires it for the request's ref.
+    pub fn requested_check<'a>(&'a self, request: &'a CheckRequestV1) -> Option<&'a CheckV1> {
+        let mut required = self.constitution.checks_of(&request.land.resource);
+        required.find(|it| it.digest() == request.definition_digest)
+    }
+
+    /// Whether a subject may run this check for a proposer. No person checks their own work.
+    pub fn may_check(
+        &self,
+        runner: &ClientIdentityV1,
+        check: &CheckV1,
+        proposer: &SubjectId,
+    ) -> bool {
+        let proposer = self.subjects.get(proposer).map(ClientIdentityV1::person);
+        runner.actor_kind == ActorKind::Runner
+            && check.runners.contains(&runner.subject_id)
+            && runner.scopes.contains(&check.repository)
+            && proposer != Some(runner.person())
+    }
+}
+
+impl Authority {
+    /// The definition of a job that needs a runner. `None` if the job has a result, or if no landing could use one.
+    pub fn open_check<'a>(&'a self, job: &'a CheckJob) -> Option<&'a CheckV1> {
+        let (governance, request) = (self.governance.as_ref()?, &job.request);
+        let is_open = job.result.is_none()
+            && governance.enrolled(&job.requester).is_some()
+            && self.knows_base(&request.land, request.base_optional.as_ref());
+        is_open.then(|| governance.requested_check(request))?
+    }
+
+    /// The result of a job, if a landing of this proposer can use it.
+    pub fn passed_check<'a>(
+        &'a self,
+        job: &'a CheckJob,
+        proposer: &SubjectId,
+    ) -> Option<&'a CheckResult> {
+        let governance = self.governance.as_ref()?;
+        let result = job.result.as_ref().filter(|it| it.has_passed)?;
+        let runner = governance.subject_by_key(&result.receipt.key)?;
+        let counts = result.receipt.scope == governance.scope()
+            && governance.may_check(runner, governance.requested_check(&job.request)?, proposer)
+            && self
+                .check_stopped_by(&job.request.land, &runner.subject_id)
+                .is_none();
+        counts.then_some(result)
+    }
+
+    /// Why a proposer or a runner can have no check of this landing now: a RED or a freeze.
+    pub fn check_stopped_by(&self, land: &LandPayload, subject: &SubjectId) -> Option<Refusal> {
+        fence(self, Target::Check(&land.resource.repository, subject)).err()
+    }
+
+    /// Whether the journal agrees with the base of a landing. The old head of a branch is its base, and the gate compares
+    /// that with the repository. A new branch can name the head of a branch that needs at least the same checks.
+    pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseV1>) -> bool {
+        let head = |branch: &GitRef| self.resources.get(&branch.id())?.head.as_ref();
+        let is_current = head(&land.resource).is_none_or(|it| *it == land.old);
+        let Some((base, governance)) = base.zip(self.governance.as_ref()) else {
+            return is_current;
+        };
+        let left = GitRef {
+            repository: land.resource.repository.clone(),
+            reference: base.reference.clone(),
+        };
+        let mut required = governance.constitution.checks_of(&land.resource);
+        is_current
+            && land.old.0.is_empty()
+            && !base.head.0.is_empty()
+            && head(&left) == Some(&base.head)
+            && required.all(|it| it.covers(&left))
+    }
+}
+
+/// Stores a request. Forgets the subject's oldest job that needs no runner, if the subject has too many.
+pub(crate) fn requested(state: &mut Authority, request: &CheckRequestV1, origin: &Origination) {
+    let id = request.job_id();
+    store_first_outcome(state, origin, Accepted::CheckRequested(id));
+    state.checks.remove(&id);
+    let own = || {
+        state
+            .checks
+            .iter()
+            .filter(|(_, it)| it.requester == origin.subject_id)
+    };
+    let ended = own().filter(|(_, it)| state.open_check(it).is_none());
+    let oldest = ended
+        .min_by_key(|(_, it)| it.requested_at)
+        .map(|(id, _)| *id);
+    if let Some(oldest) = oldest.filter(|_| own().count() >= CHECKS_KEPT_PER_SUBJECT_MAX) {
+        state.checks.remove(&oldest);
+    }
+    let job = CheckJob {
+        request: request.clone(),
+        requester: origin.subject_id.clone(),
+        request_id: origin.event_id,
+        requested_at: state.clock.state_time,
+        result: None,
+    };
+    state.checks.insert(id, job);
+}
+
+/// Stores a result.
+pub(crate) fn reported(
+    state: &mut Authority,
+    runner: &SubjectId,
+    receipt: &GateReceiptV1,
+    envelope: &Envelope,
+) {
+    if let Some(job) = receipt.job_id().and_then(|id| state.checks.get_mut(&id)) {
+        job.result = Some(CheckResult {
+            runner: runner.clone(),
+            receipt: envelope.clone(),
+            has_passed: receipt.check(&job.request.land.candidate_digest()).is_ok(),
+            is_redefined: receipt
+                .check_optional
+                .as_ref()
+                .is_none_or(|it| it.is_redefined),
+        });
+    }
+}
+
+/// Forgets the jobs that have expired.
+pub(crate) fn drop_expired(state: &mut Authority) {
+    let now = state.clock.state_time;
+    state
+        .checks
+        .retain(|_, it| now < it.requested_at.saturating_add(CHECK_TTL_MS));
+}

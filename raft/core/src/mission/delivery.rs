@@ -1,0 +1,121 @@
+//! What a mission has landed, and on which commits the commands of its steps have passed.
+//!
+//! A runner signs for a command only if the commit contains the mission's last landing in that repository. After the
+//! last landing step, each command that has passed on another commit than the landed one is repeated.
+
+use std::collections::BTreeMap;
+
+use minicbor::{Decode, Encode};
+use redlatch_types::limits::CHECK_LEVEL;
+use redlatch_types::records::{
+    MissionBasis, MissionChange, MissionEventV1, ProofMethod, candidate_digest,
+};
+use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name};
+
+use super::Mission;
+use crate::authority::Authority;
+use crate::planted::Bug;
+
+/// What a mission has landed, and what has passed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct Delivery {
+    /// The commit of the last landing in each repository.
+    #[n(0)]
+    pub landed: BTreeMap<Name, Bytes>,
+    /// Where the command of a step has passed last, by the index of the step.
+    #[n(1)]
+    pub passed: BTreeMap<u64, PassedStep>,
+    /// Number of the last event that has voided a proof. 0 if there is none.
+    #[n(2)]
+    pub voided_at: u64,
+}
+
+/// Where the command of a step has passed.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct PassedStep {
+    /// The repository.
+    #[n(0)]
+    pub repository: Name,
+    /// Digest of the candidate.
+    #[n(1)]
+    pub candidate: Digest,
+}
+
+impl Delivery {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Delivery::default()
+    }
+
+    /// The part of a receipt's reference that changes with each landing and each voided proof. Empty before the first.
+    pub(super) fn reference(&self) -> Vec<u8> {
+        match self.landed.is_empty() && self.voided_at == 0 {
+            true => Vec::new(),
+            false => (self.landed.clone(), self.voided_at).to_canonical(),
+        }
+    }
+}
+
+impl Mission {
+    /// Whether a step is still to land something.
+    pub fn has_open_landing_step(&self) -> bool {
+        let mut steps = self.scope.steps.iter().zip(&self.proofs);
+        steps.any(|(step, proof)| step.method == ProofMethod::Landing && proof.is_none())
+    }
+
+    /// The first proven step whose command has passed on another commit than the landed one, and that landed candidate.
+    pub(super) fn stale_step(&self) -> Option<(u64, Digest)> {
+        if self.has_open_landing_step() || Bug::DeliversUnchecked.planted() {
+            return None;
+        }
+        self.delivery.passed.iter().find_map(|(step, it)| {
+            self.proofs.get(usize::try_from(*step).ok()?)?.as_ref()?;
+            let landed =
+                candidate_digest(&it.repository, self.delivery.landed.get(&it.repository)?);
+            (landed != it.candidate).then_some((*step, landed))
+        })
+    }
+}
+
+/// Updates the delivery of a mission, before the event changes anything else.
+pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+    (state.governance.as_ref()?.feature_level >= CHECK_LEVEL).then_some(())?;
+    let mission = state.missions.as_mut()?.live.get_mut(&event.mission)?;
+    let landing = |intent: &IntentDigest| state.intents.get(intent)?.intent.payload.land();
+    if let MissionChange::Landed(intent) = &event.change {
+        let land = landing(intent)?;
+        mission
+            .delivery
+            .landed
+            .insert(land.resource.repository.clone(), land.new.clone());
+    }
+    if let MissionChange::Repeated(..) | MissionChange::ProofVoided(_) = &event.change {
+        mission.delivery.voided_at = event.head;
+    }
+    if let MissionChange::ProofVoided(intent) = &event.change {
+        let (land, landed) = (landing(intent)?, &mut mission.delivery.landed);
+        landed.retain(|repository, it| *repository != land.resource.repository || *it != land.new);
+        if !land.old.0.is_empty() {
+            landed
+                .entry(land.resource.repository.clone())
+                .or_insert(land.old.clone());
+        }
+    }
+    if let (MissionChange::Proven(_), MissionBasis::Reading(reading)) =
+        (&event.change, &event.basis)
+        && reading.contract.method == ProofMethod::Command
+        && !mission.lacks_readiness()
+    {
+        let position = mission.path.last().filter(|it| it.branch.is_none())?;
+        let passed = PassedStep {
+            repository: reading.contract.place.clone(),
+            candidate: position.claim.as_ref()?.value,
+        };
+        mission
+            .delivery
+            .passed
+            .insert(mission.current_step()? as u64, passed);
+    }
+    Some(())
+}

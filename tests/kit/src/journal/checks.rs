@@ -1,0 +1,83 @@
+//! A named check, its requests and its results.
+
+use redlatch_types::command::RawCommand;
+use redlatch_types::limits::CHECK_LEVEL;
+use redlatch_types::records::*;
+use redlatch_types::{Bytes, Canonical, Envelope};
+
+use super::*;
+
+/// The check `unit`, for all branches that begin with `main`.
+pub fn unit_check() -> CheckV1 {
+    CheckV1 {
+        repository: id("repo"),
+        name: id("unit"),
+        ref_prefixes: vec![Text::lossy(MAIN)],
+        command: Text::lossy("make test"),
+        time_limit_seconds: 60,
+        runners: vec![id("runner")],
+        defining_paths: vec![Text::lossy("Makefile")],
+    }
+}
+
+impl World {
+    /// An organism whose persons have decided [`unit_check`].
+    pub fn with_check() -> World {
+        let mut world = World::with_runner(CHECK_LEVEL);
+        world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
+        world
+    }
+
+    /// The agent's request for [`unit_check`] of a proposed landing.
+    pub fn request_check(&mut self, proposal: &ProposalV1) -> RawCommand {
+        let payload = check_request(proposal).to_canonical();
+        let record = self.envelope_record("agent", &payload);
+        RawCommand::RequestCheck(
+            Envelope::seal(self.scope(), &key(AGENT), &record),
+            Bytes(payload),
+        )
+    }
+
+    /// A passed receipt with the key `n` for the last request about a proposed landing, after `change` has altered it.
+    pub fn check_receipt(
+        &self,
+        proposal: &ProposalV1,
+        n: u8,
+        change: impl FnOnce(&mut GateReceiptV1),
+    ) -> Envelope {
+        let request = check_request(proposal);
+        let checked = CheckedV1 {
+            definition_digest: request.definition_digest,
+            base_commit: request.base_commit().clone(),
+            is_redefined: false,
+            request_id: self.state.authority.checks[&request.job_id()].request_id,
+        };
+        let answer = |it: &mut GateReceiptV1| {
+            it.check_optional = Some(checked);
+            change(it);
+        };
+        gate_receipt(self, request.land.new.0[0], answer, n)
+    }
+
+    /// Requests the check, reports a receipt, and returns the proposal with that evidence.
+    pub fn checked(
+        &mut self,
+        mut proposal: ProposalV1,
+        change: impl FnOnce(&mut GateReceiptV1),
+    ) -> ProposalV1 {
+        let request = self.request_check(&proposal);
+        self.ok(request);
+        let receipt = self.check_receipt(&proposal, RUNNER, change);
+        proposal.evidence = vec![receipt.evidence_digest()];
+        self.ok(RawCommand::ReportCheck(receipt));
+        proposal
+    }
+}
+
+fn check_request(proposal: &ProposalV1) -> CheckRequestV1 {
+    CheckRequestV1 {
+        land: proposal.payload.land().expect("a landing").clone(),
+        base_optional: proposal.base_optional.clone(),
+        definition_digest: unit_check().digest(),
+    }
+}
