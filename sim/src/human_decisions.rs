@@ -71,6 +71,8 @@ impl Organism {
             mission_id_optional: None,
             ingress: Ingress::Cli,
             asks_persons_optional: None,
+            base_optional: None,
+            waived_checks: Vec::new(),
         };
         let proposal = proposal.to_canonical();
         let key = EventId(rng.digest());

@@ -9,10 +9,10 @@ use redlatch_gate::rules::binding::Move;
 pub use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Origination};
 use redlatch_types::records::{
-    ActionPayload, AgentQuorumDecisionV1, AuthorityVariant, CausalEnvelopeV1, ClientIdentityV1,
-    ClockReadingV1, EffectOutcomeV1, Ingress, MissionEventV1, OutcomeKind, ProposalV1,
-    RatificationLabel, RedScope, RosterV1, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
-    VoteV1, VoteVerdict,
+    ActionPayload, AgentQuorumDecisionV1, AuthorityVariant, CausalEnvelopeV1, CheckV1,
+    ClientIdentityV1, ClockReadingV1, EffectOutcomeV1, GateReceiptV1, Ingress, MissionEventV1,
+    OutcomeKind, ProposalV1, RatificationLabel, RedScope, RosterV1, SentinelVerdictV1,
+    SovereignActionIntentV1, Verdict, VoteV1, VoteVerdict,
 };
 use redlatch_types::{
     AutonomyEpoch, Canonical, Digest, Envelope, FailureDomain, GroundNumber, IntentDigest,
@@ -187,6 +187,12 @@ pub struct Journal {
     pub admitted: BTreeMap<u64, ClientIdentityV1>,
     /// Each roster, and whether it came with an activation, an act of the root or the return of a node.
     pub rosters: BTreeMap<u64, (RosterV1, bool)>,
+    /// Each check that a frozen landing needs, with position and intent.
+    pub required_checks: Vec<(u64, SovereignActionIntentV1, CheckV1)>,
+    /// Receipts of named checks, each with its digest as evidence.
+    pub check_results: BTreeMap<u64, (Digest, GateReceiptV1)>,
+    /// The named checks of the last constitution.
+    checks: Vec<CheckV1>,
     /// Position of the last activation.
     activated_at: Option<u64>,
 }
@@ -196,6 +202,7 @@ impl Journal {
     pub fn take(&mut self, position: u64, event: &Event) {
         self.persons.take(position, event);
         self.take_members(position, event);
+        self.take_checks(position, event);
         let intent_step = IntentStep::of(event, &self.transactions);
         self.intent_steps
             .extend(intent_step.map(|intent_step| (position, intent_step)));
@@ -302,6 +309,28 @@ impl Journal {
             _ => return,
         };
         self.rosters.insert(position, roster);
+    }
+
+    fn take_checks(&mut self, position: u64, event: &Event) {
+        match event {
+            Event::ConstitutionAmended(it) => self.checks.clone_from(&it.checks),
+            Event::CheckReported(_, receipt, envelope) => {
+                self.check_results
+                    .insert(position, (envelope.evidence_digest(), (**receipt).clone()));
+            }
+            Event::Frozen(_, _, intent, _) => {
+                let is_required = |check: &&CheckV1| {
+                    intent
+                        .payload
+                        .land()
+                        .is_some_and(|it| check.covers(&it.resource))
+                };
+                let required = self.checks.iter().filter(is_required);
+                self.required_checks
+                    .extend(required.map(|it| (position, (**intent).clone(), it.clone())));
+            }
+            _ => {}
+        }
     }
 
     fn enrol_client(&mut self, position: u64, subject: &ClientIdentityV1) {

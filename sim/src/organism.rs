@@ -357,6 +357,8 @@ impl Organism {
             mission_id_optional: None,
             ingress: Ingress::Cli,
             asks_persons_optional: None,
+            base_optional: None,
+            waived_checks: Vec::new(),
         }
     }
 

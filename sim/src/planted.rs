@@ -218,6 +218,10 @@ planted! {
         "node_is_replaced" => "admissions_are_decided";
     Journal(Journal::UndecidedRosterStep) "undecided-roster-step": "a leader changes the nodes without a decision",
         "node_is_replaced" => "admissions_are_decided";
+    Journal(Journal::LandsUnchecked) "lands-unchecked": "a landing is frozen without a passed receipt of its check",
+        "checks" => "landings_are_checked";
+    Journal(Journal::RedefinedCheckCounts) "redefined-check-counts": "verifiers decide a landing that redefines its check",
+        "checks" => "landings_are_checked";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

@@ -34,7 +34,16 @@ impl Organism {
 
     /// The runner's receipt that a candidate has passed. Every call returns the same bytes.
     pub fn gate_receipt(&self, candidate: Digest) -> Envelope {
-        let receipt = GateReceiptV1 {
+        self.changed_gate_receipt(candidate, |_| {})
+    }
+
+    /// Like [`Organism::gate_receipt`], after `change` has altered the receipt.
+    pub fn changed_gate_receipt(
+        &self,
+        candidate: Digest,
+        change: impl FnOnce(&mut GateReceiptV1),
+    ) -> Envelope {
+        let mut receipt = GateReceiptV1 {
             gate_id: name(GATE),
             spec_version: Text::lossy("1"),
             harness_fixture_digest: Digest::of(b"harness"),
@@ -55,7 +64,9 @@ impl Organism {
             artifact_digests: Vec::new(),
             generated_at_clock: 3,
             evidence_refs: Vec::new(),
+            check_optional: None,
         };
+        change(&mut receipt);
         Envelope::seal(self.scope(), &self.party_key(RUNNER), &receipt)
     }
 }

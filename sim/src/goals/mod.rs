@@ -13,7 +13,7 @@
 
 mod effects;
 pub(crate) mod members;
-mod terms;
+pub(crate) mod terms;
 
 use std::fmt;
 

@@ -34,7 +34,7 @@ pub(super) fn mode(governance: &Governance, mode: Mode) -> NextStep {
 }
 
 /// The next constitution, with a change.
-pub(super) fn amend_constitution(
+pub(crate) fn amend_constitution(
     governance: &Governance,
     change: impl FnOnce(&mut ConstitutionV1),
 ) -> ActionPayload {

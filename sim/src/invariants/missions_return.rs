@@ -92,6 +92,7 @@ impl Interruption {
                 claim: None,
                 landing: None,
                 proof: None,
+                failure: None,
             };
         }
         Some((path, restarts))
@@ -113,6 +114,7 @@ mod tests {
             claim: None,
             landing: None,
             proof: None,
+            failure: None,
         }
     }
 

@@ -21,6 +21,7 @@ mod gates_obey_latches;
 mod green_before_decisions;
 mod held_reds_withhold_cosignatures;
 mod history_never_forks;
+mod landings_are_checked;
 mod leader_completeness;
 mod mission_heads_have_no_gaps;
 mod missions_need_proof;
@@ -68,7 +69,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 45] = [
+pub const ALL: [Invariant; 46] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -112,12 +113,13 @@ pub const ALL: [Invariant; 45] = [
     reds_outlive_the_journal::INVARIANT,
     revoked_stays_revoked::INVARIANT,
     admissions_are_decided::INVARIANT,
+    landings_are_checked::INVARIANT,
     old_nodes_are_refused::INVARIANT,
     history_never_forks::INVARIANT,
 ];
 
 /// The invariants that watch each process, in a world with that process.
-pub const WATCHED: [(&str, &[&str]); 5] = [
+pub const WATCHED: [(&str, &[&str]); 6] = [
     (
         "redlatch-node",
         &[
@@ -136,6 +138,7 @@ pub const WATCHED: [(&str, &[&str]); 5] = [
         &["red_never_lost", "red_reaches_terminal"],
     ),
     ("redlatch-actuator", &["red_reaches_terminal"]),
+    ("redlatch-runner", &["landings_are_checked"]),
     (
         "redlatch gate",
         &[

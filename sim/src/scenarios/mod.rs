@@ -44,6 +44,7 @@
 //! | `persons_disagree` | persons approve, decline and change their mind while leaders are killed and cut off |
 //! | `missions` | agents take missions to their end while nodes fail, and a RED stops one mission |
 //! | `mission_across_leaders` | the leader is killed after each event of a mission |
+//! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
 //! | `nodes_lost` | all nodes are lost, or all but one: the organism comes back from a backup |
 //! | `random` | random faults of nodes, and stops that people reset |
 //!
@@ -51,6 +52,7 @@
 //! Every scenario ends with [`crate::liveness::settle`].
 
 mod admissions;
+mod checks;
 mod decision_lifetime;
 mod disks;
 mod forgers;
@@ -73,7 +75,9 @@ mod withholding_leaders;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use redlatch_types::limits::{ADMISSION_LEVEL, APPROVAL_LEVEL, MISSION_LEVEL, PROOF_LEVEL};
+use redlatch_types::limits::{
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CHECK_LEVEL, MISSION_LEVEL, PROOF_LEVEL,
+};
 
 use crate::liveness::settle;
 use crate::organism::{PERSON, PERSONS};
@@ -111,6 +115,8 @@ pub struct Scenario {
 const PERSONS_DISAGREE: &str = "persons_disagree";
 /// The scenario with admissions.
 const NODE_IS_REPLACED: &str = "node_is_replaced";
+/// The scenario with named checks.
+const CHECKS: &str = "checks";
 /// The scenarios with missions.
 const MISSIONS: &str = "missions";
 const MISSION_ACROSS_LEADERS: &str = "mission_across_leaders";
@@ -132,13 +138,14 @@ impl Scenario {
             PERSONS_DISAGREE => APPROVAL_LEVEL,
             MISSIONS | MISSION_ACROSS_LEADERS => MISSION_LEVEL,
             NODE_IS_REPLACED => ADMISSION_LEVEL,
+            CHECKS => CHECK_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 44] = [
+pub const ALL: [Scenario; 45] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -348,6 +355,11 @@ pub const ALL: [Scenario; 44] = [
         name: MISSION_ACROSS_LEADERS,
         nodes: 3,
         run: |world, _| Box::pin(missions::leader_killed_after_each_event(world)),
+    },
+    Scenario {
+        name: CHECKS,
+        nodes: 3,
+        run: |world, _| Box::pin(checks::checks(world)),
     },
     Scenario {
         name: "nodes_lost",

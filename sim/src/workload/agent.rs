@@ -168,7 +168,7 @@ impl Workload {
 
     /// The agent's grant in the active mode. `None` if no node leads, and `Some(None)` if the agent has no
     /// grant.
-    fn grant(&self, agent: u64) -> Option<Option<GrantId>> {
+    pub(super) fn grant(&self, agent: u64) -> Option<Option<GrantId>> {
         let name = agent_name(agent);
         self.read_state(|state| {
             let governance = state.governance.as_ref()?;

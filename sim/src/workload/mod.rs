@@ -12,6 +12,7 @@
 
 mod actuator;
 mod agent;
+mod checks;
 mod coordinator;
 mod missions;
 mod people;
@@ -38,6 +39,7 @@ use crate::seed::{Rng, Seed};
 use crate::trace::Who;
 use crate::world::World;
 
+pub use checks::Candidate;
 pub use sentinel::{reds, sign_and_deliver_red};
 
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(8);

@@ -144,6 +144,8 @@ planted! {
     other_leaves_kept;
     fingerprint_unchecked;
     undecided_roster_step;
+    lands_unchecked;
+    redefined_check_counts;
     standing_forgotten;
     any_history_joins;
 }

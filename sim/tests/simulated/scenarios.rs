@@ -66,6 +66,7 @@ scenarios! {
     persons_decide_although_they_disagree "persons_disagree" [1, 2];
     missions_end_although_nodes_fail "missions" [1, 2];
     a_mission_continues_after_each_leader "mission_across_leaders" [1];
+    a_check_survives_its_runner_and_the_leader "checks" [1, 2];
     an_organism_comes_back_without_its_nodes "nodes_lost" [1, 2];
     random_faults "random" [1, 3, 6];
 }

@@ -1,0 +1,262 @@
+//! Named checks: the runner's real loop with a simulated sandbox, and an agent that asks for checks.
+//!
+//! The first byte of a commit says how its check ends.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use redlatch_journal::Authority;
+use redlatch_link::Role;
+use redlatch_link::nodes::{Nodes, Retry};
+use redlatch_link::world::{JoinHandle, sleep, spawn};
+use redlatch_proto::v1::job::Kind;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_runner::pull::{Pull, Worker};
+use redlatch_service::diagnostics::Diagnostics;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::policy::RequiredSigners;
+use redlatch_types::receipt::Receipt;
+use redlatch_types::records::{
+    ActionPayload, ActorKind, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, LandPayload,
+    Text,
+};
+use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Refusal};
+
+use super::{SUBMIT_DEADLINE, Workload};
+use crate::goals::NextStep;
+use crate::goals::terms::amend_constitution;
+use crate::organism::{REPOSITORY, agent_name};
+use crate::policies::RUNNER;
+use crate::seed::Rng;
+use crate::trace::Who;
+
+/// How long a check runs.
+const RUN_TIME: Duration = Duration::from_secs(4);
+/// Pause of the agent between two calls.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Beginning of the branches that need the check.
+const CHECKED: &str = "refs/heads/checked/";
+
+/// How the check of a commit ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Candidate {
+    /// It passes.
+    Good,
+    /// It fails.
+    Broken,
+    /// It passes, and the commit changes a defining path.
+    Redefining,
+}
+
+impl Candidate {
+    /// The landing of such a commit on a new branch.
+    pub fn landing(self, rng: &mut Rng) -> LandPayload {
+        let id = rng.digest();
+        LandPayload {
+            resource: GitRef {
+                repository: check().repository,
+                reference: Text::lossy(&format!("{CHECKED}{}", &id.to_string()[..16])),
+            },
+            old: Bytes::default(),
+            new: Bytes([&[self as u8], &id.0[..19]].concat()),
+        }
+    }
+}
+
+fn check() -> CheckV1 {
+    CheckV1 {
+        repository: REPOSITORY.parse().expect("a name"),
+        name: "test".parse().expect("a name"),
+        ref_prefixes: vec![Text::lossy(CHECKED)],
+        command: Text::lossy("make test"),
+        time_limit_seconds: 60,
+        runners: vec![RUNNER.parse().expect("a name")],
+        defining_paths: vec![Text::lossy("Makefile")],
+    }
+}
+
+/// Counts a run that is dropped before its end.
+struct Unfinished<'a>(Option<&'a Workload>);
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        self.0.inspect(|it| it.count("checks ended early"));
+    }
+}
+
+impl Worker for Workload {
+    fn nodes(&self) -> BoxFuture<'_, Nodes> {
+        Box::pin(async { Workload::nodes(self, Role::Runner, RUNNER, None) })
+    }
+
+    fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
+        Box::pin(async move {
+            match job {
+                Kind::Check(key) => self.run_check(key).await,
+                Kind::Mission(_) => Err("other simulated runners verify missions".to_owned()),
+            }
+        })
+    }
+}
+
+impl Workload {
+    /// People decide the check.
+    pub async fn require_check(&self, rng: &mut Rng) {
+        let next_step = |state: &Authority| match &state.governance {
+            Some(it) if it.constitution.checks.is_empty() => {
+                NextStep::Change(amend_constitution(it, |it| it.checks = vec![check()]))
+            }
+            Some(_) => NextStep::Done,
+            None => NextStep::Wait,
+        };
+        self.change_until_done(next_step, rng).await;
+    }
+
+    /// Starts a process of the runner. Aborting the task kills it.
+    pub fn start_runner(&self, instance: Digest) -> JoinHandle<()> {
+        spawn(Pull::new(Arc::new(self.clone()), 1, instance, &Diagnostics::default()).run())
+    }
+
+    async fn run_check(&self, key: Vec<u8>) -> Result<bool, String> {
+        let nodes = self.nodes(Role::Runner, RUNNER, None);
+        let text = nodes
+            .receipt_for(At::IndexKey(key), RequiredSigners::Nodes, SUBMIT_DEADLINE)
+            .await;
+        let text = text.map_err(|it| it.to_string())?;
+        self.verify(&text)?;
+        let leaf = Receipt::parse(text.as_bytes())
+            .map_err(|it| it.to_string())?
+            .leaf;
+        let Ok(Event::CheckRequested(job, origin)) = Event::from_canonical(&leaf) else {
+            return Err("the leader has named another leaf".to_owned());
+        };
+        self.stage.note(Who::World, "a runner begins a check");
+        self.count("checks begun");
+        let mut unfinished = Unfinished(Some(self));
+        sleep(RUN_TIME).await;
+        unfinished.0 = None;
+
+        let is = |candidate: Candidate| job.request.land.new.0[0] == candidate as u8;
+        let receipt =
+            self.stage
+                .organism
+                .changed_gate_receipt(job.request.land.candidate_digest(), |it| {
+                    it.gate_id = job.check.name.clone();
+                    if is(Candidate::Broken) {
+                        it.verdict_and_findings.verdict = GateVerdict::Failed;
+                    }
+                    it.check_optional = Some(CheckedV1 {
+                        definition_digest: job.check.digest(),
+                        base_commit: job.request.base_commit().clone(),
+                        is_redefined: is(Candidate::Redefining),
+                        request_id: origin.event_id,
+                    });
+                });
+        let report = RawCommand::ReportCheck(receipt).to_canonical();
+        while nodes
+            .submit(&report, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO)
+            .await
+            .is_err()
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(!is(Candidate::Broken))
+    }
+
+    /// An agent requests the check, and waits for its result. Returns the digest of the receipt.
+    ///
+    /// # Errors
+    /// The journal's refusal, or the stop that has ended the check.
+    pub async fn get_checked(
+        &self,
+        agent: u64,
+        land: &LandPayload,
+        rng: &mut Rng,
+    ) -> Result<Digest, Refusal> {
+        let request = CheckRequestV1 {
+            land: land.clone(),
+            base_optional: None,
+            definition_digest: check().digest(),
+        };
+        let (payload, name) = (request.to_canonical(), agent_name(agent));
+        let command = |now, key| {
+            let envelope =
+                self.stage
+                    .organism
+                    .originate_as(&name, ActorKind::Agent, now, key, &payload);
+            RawCommand::RequestCheck(envelope, Bytes(payload.clone()))
+        };
+        self.submit_as(agent, command, rng).await?;
+        let nodes = self.nodes(Role::Client, &name, None);
+        loop {
+            let listed = nodes.checks(land.candidate_digest(), SUBMIT_DEADLINE).await;
+            match listed.iter().flat_map(|it| &it.jobs).next() {
+                Some(job) if !job.receipt.is_empty() => return Ok(Digest::of(&job.receipt)),
+                Some(job) if !job.stopped_by.is_empty() => {
+                    return Err(job.stopped_by.parse().expect("a refusal"));
+                }
+                _ => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    /// An agent proposes a landing with this evidence, whatever its check has found.
+    ///
+    /// # Errors
+    /// The journal's refusal.
+    pub async fn freeze_with(
+        &self,
+        agent: u64,
+        land: &LandPayload,
+        evidence: Digest,
+        rng: &mut Rng,
+    ) -> Result<IntentDigest, Refusal> {
+        let organism = &self.stage.organism;
+        let command = |now, key| {
+            let mut proposal = organism.proposal(agent, now, key);
+            (proposal.payload, proposal.evidence) =
+                (ActionPayload::Land(land.clone()), vec![evidence]);
+            proposal.applicable_grant_id =
+                self.grant(agent).unwrap_or(proposal.applicable_grant_id);
+            organism.propose(agent, now, key, &proposal)
+        };
+        match self.submit_as(agent, command, rng).await? {
+            Accepted::Frozen(intent) => Ok(intent),
+            other => unreachable!("a freeze was answered with {other:?}"),
+        }
+    }
+
+    /// Builds a command from state time and an event id, and repeats it until the journal answers.
+    async fn submit_as(
+        &self,
+        agent: u64,
+        command: impl Fn(u64, EventId) -> RawCommand,
+        rng: &mut Rng,
+    ) -> Result<Accepted, Refusal> {
+        let nodes = self.nodes(Role::Client, &agent_name(agent), None);
+        let command = loop {
+            match self.ask_status(&nodes, None, None, rng.digest()).await {
+                Some((now, _)) => break command(now, EventId(rng.digest())).to_canonical(),
+                None => sleep(POLL_INTERVAL).await,
+            }
+        };
+        loop {
+            match nodes
+                .submit(
+                    &command,
+                    &Retry::SameAnswer,
+                    SUBMIT_DEADLINE,
+                    Duration::ZERO,
+                )
+                .await
+                .map(|it| it.reply)
+            {
+                Ok(Reply::Accepted(accepted)) => return Ok(accepted),
+                Ok(Reply::Refused(refusal)) => return Err(refusal),
+                Err(_) => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+}
