@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use tokio::process::Command;
 
 use super::hosts::{self, FOLDER, Hosts};
-use super::network::{self, ACTUATOR, GATE, Network, SENTINEL};
+use super::network::{self, ACTUATOR, GATE, Network, RUNNER, SENTINEL};
 use super::people::retry;
 use super::schedule::{Fault, Kind, Target};
 use super::system::{self, failed};
@@ -107,6 +107,7 @@ impl Injector {
             Target::Sentinel => vec![SENTINEL.to_owned()],
             Target::Actuator => vec![ACTUATOR.to_owned()],
             Target::Gate => vec![GATE.to_owned()],
+            Target::Runner => vec![RUNNER.to_owned()],
             Target::All => hosts::names(self.nodes),
         };
         Injection {

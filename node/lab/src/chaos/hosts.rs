@@ -11,19 +11,20 @@ use redlatch_admin::dev::Child;
 use redlatch_admin::found::init::{self, Shape};
 use redlatch_client::Failure;
 use redlatch_client::git::Git;
+use redlatch_client::propose::Check;
 use redlatch_link::file::{self, Access};
 use redlatch_link::world::{self, Monotonic};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::Mutex;
 
-use super::network::{self, ACTUATOR, GATE, SENTINEL};
+use super::network::{self, ACTUATOR, GATE, RUNNER, SENTINEL};
 use super::system::{self, failed, run};
 
 /// The organism's folder. It is in the memory of the sandbox.
 pub(super) const FOLDER: &str = "/run/organism";
 pub(super) const REPOSITORY: &str = "/run/organism/repositories/demo.git";
 /// The script that stands in for ssh.
-pub(super) const LOGIN: &str = "/run/organism/login";
+const LOGIN: &str = "/run/organism/login";
 
 /// As `RestartSec` in the units.
 const RESTART_PAUSE: Duration = Duration::from_secs(2);
@@ -52,7 +53,7 @@ struct Host {
 pub(super) fn names(nodes: u8) -> Vec<String> {
     let nodes = (1..=nodes).map(|it| format!("n{it}"));
     let verifiers = (1..=4).map(|it| format!("v{it}"));
-    let others = [ACTUATOR, SENTINEL, GATE].map(str::to_owned);
+    let others = [ACTUATOR, SENTINEL, GATE, RUNNER].map(str::to_owned);
     nodes.chain(verifiers).chain(others).collect()
 }
 
@@ -62,11 +63,26 @@ pub(super) fn spare(nodes: u8) -> String {
 }
 
 impl Hosts {
-    /// Creates an organism with these further agents, and a gated repository. Starts nothing.
-    pub(super) async fn create(nodes: u8, agents: &'static [&str]) -> Result<Hosts, Failure> {
+    /// Creates an organism with these further agents, and a gated repository in which one branch needs a check. Starts
+    /// nothing.
+    pub(super) async fn create(
+        nodes: u8,
+        agents: &'static [&str],
+        checked_branch: String,
+    ) -> Result<Hosts, Failure> {
+        let check = Check {
+            repository: "demo".to_owned(),
+            name: "test".to_owned(),
+            command: "ls -a".to_owned(),
+            refs: vec![checked_branch],
+            time_limit: 60,
+            runners: vec![RUNNER.to_owned()],
+            paths: Vec::new(),
+        };
+        let shape = Shape::on_hosts(nodes, agents, network::address);
         init::make(
             Path::new(FOLDER),
-            &Shape::on_hosts(nodes, agents, network::address),
+            &shape.with_checks(vec![check.record().map_err(failed)?]),
         )?;
         let hosts = Hosts(Mutex::default());
         for name in names(nodes) {
@@ -200,7 +216,7 @@ impl Hosts {
 impl Host {
     fn of(name: &str) -> Result<Host, Failure> {
         let (role, place) = match name {
-            GATE => ("gate", "clients/gate".to_owned()),
+            GATE | RUNNER => (name, format!("clients/{name}")),
             SENTINEL | ACTUATOR => (name, name.to_owned()),
             _ if name.starts_with('n') => ("node", format!("nodes/{name}")),
             _ => ("verifier", format!("verifiers/{name}")),
@@ -212,12 +228,17 @@ impl Host {
                 format!("{config} gate watch --repo {REPOSITORY}"),
                 "state",
             ),
+            RUNNER => (
+                "redlatch-runner".to_owned(),
+                format!("{config} --set repositories.demo=ssh://gate{REPOSITORY}"),
+                "state",
+            ),
             _ => (format!("redlatch-{role}"), config, "data"),
         };
         let program = system::sibling(&program)?;
         if !program.is_file() {
             let failure = failed(format!("no executable {}", program.display()));
-            return Err(failure.hint("install all five programs into one folder"));
+            return Err(failure.hint("install all programs of redlatch into one folder"));
         }
         Ok(Host {
             program,
@@ -240,6 +261,7 @@ impl Host {
             .arg(&self.program)
             .args(self.arguments.split_whitespace());
         command.args(more.split_whitespace());
+        command.envs(ssh_variables());
         command.current_dir(self.disk.parent().unwrap_or(&self.disk));
         self.service = Some(Child::start(name, command, Path::new(FOLDER))?);
         self.ended = None;
@@ -273,4 +295,12 @@ pub(super) async fn signal(name: &str, signal: Signal) -> Result<(), Failure> {
         let _ = kill_process(pid, signal);
     }
     Ok(())
+}
+
+/// The variables with which git uses [`LOGIN`].
+pub(super) fn ssh_variables() -> [(&'static str, String); 2] {
+    [
+        ("GIT_SSH_VARIANT", "simple".to_owned()),
+        ("GIT_SSH_COMMAND", format!("sh {LOGIN}")),
+    ]
 }

@@ -19,7 +19,8 @@ use super::system::{self, run};
 pub(super) const SENTINEL: &str = "sentinel";
 pub(super) const ACTUATOR: &str = "actuator";
 pub(super) const GATE: &str = "gate";
-/// The host of all agents and the runner.
+pub(super) const RUNNER: &str = "runner";
+/// The host of all agents.
 pub(super) const AGENTS: &str = "agents";
 
 const ONE_WAY_MS: u32 = 75;
@@ -36,6 +37,7 @@ pub(super) fn address(host: &str) -> IpAddr {
         (SENTINEL, ..) => 31,
         (ACTUATOR, ..) => 32,
         (GATE, ..) => 40,
+        (RUNNER, ..) => 41,
         _ => 50,
     };
     Ipv4Addr::new(10, 77, 0, last).into()

@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 
 use super::agent::{Agent, Caller};
 use super::faults::{Injection, Injector};
-use super::hosts::{self, FOLDER, Hosts, LOGIN, REPOSITORY};
+use super::hosts::{self, FOLDER, Hosts, REPOSITORY};
 use super::network::{self, AGENTS, Network};
 use super::observe::FRESHNESS_MS;
 use super::observer::{Observer, read_heads};
@@ -34,8 +34,10 @@ use super::schedule::{Expected, Fault, Kind, Schedule, Target};
 use super::system::{self, failed};
 use super::{page, summary};
 
-/// No RED under a fault stops the first agent. The last one works on missions.
-const SUBJECTS: [&str; 3] = ["agent", "agent-2", "agent-3"];
+/// No RED under a fault stops the first agent. The third one works on missions.
+const SUBJECTS: [&str; 4] = ["agent", "agent-2", "agent-3", CHECKED_AGENT];
+/// The agent whose branch needs a named check.
+const CHECKED_AGENT: &str = "agent-4";
 const FREE_AGENT_PAUSE: Duration = Duration::from_millis(300);
 /// The other agents mostly land when a race wakes them. More load would only blur the aim.
 const OTHER_AGENTS_PAUSE: Duration = Duration::from_secs(6);
@@ -58,7 +60,7 @@ const SCOPES: [Scope; 5] = [
 struct Run {
     injector: Injector,
     people: People,
-    agents: [Agent; 3],
+    agents: [Agent; 4],
     log: Log,
 }
 
@@ -96,11 +98,11 @@ pub(super) async fn run(
         ..Record::default()
     };
     let observer = Observer::start(&people.operator, 0, record)?;
-    let [free, second, missioner] = SUBJECTS.map(agent);
+    let [free, second, missioner, checked] = SUBJECTS.map(agent);
     let run = Run {
         injector,
         people,
-        agents: [free?, second?, missioner?],
+        agents: [free?, second?, missioner?, checked?],
         log: observer.log.clone(),
     };
     let ended = tokio::select! {
@@ -114,7 +116,7 @@ pub(super) async fn run(
 }
 
 async fn set_up(nodes: u8) -> Result<(Injector, People), Failure> {
-    let hosts = Hosts::create(nodes, &SUBJECTS[1..]).await?;
+    let hosts = Hosts::create(nodes, &SUBJECTS[1..], branch(CHECKED_AGENT)).await?;
     let names = hosts::names(nodes);
     let spare = hosts::spare(nodes);
     let all: Vec<&str> = names
@@ -138,10 +140,11 @@ fn agent(subject: &str) -> Result<Agent, Failure> {
     let tool = system::sibling("redlatch")?;
     let caller = |subject: &str| -> Caller {
         let on_host = network::on(AGENTS);
-        let login = format!("GIT_SSH_COMMAND=sh {LOGIN}");
+        let variables = hosts::ssh_variables().map(|(name, value)| format!("{name}={value}"));
         let before = on_host
             .split(' ')
-            .chain(["env", "GIT_SSH_VARIANT=simple", &login]);
+            .chain(["env"])
+            .chain(variables.iter().map(String::as_str));
         let after = ["--dir", FOLDER, "--as", subject].map(OsString::from);
         before
             .map(OsString::from)
@@ -151,7 +154,7 @@ fn agent(subject: &str) -> Result<Agent, Failure> {
     };
     let agent = Agent {
         caller: caller(subject),
-        runner: Some(caller("runner")),
+        runner: (subject != CHECKED_AGENT).then(|| caller("runner")),
         branch: branch(subject),
         source: REPOSITORY.to_owned(),
         destination: vec!["--repo".to_owned(), format!("ssh://gate{REPOSITORY}")],
@@ -200,7 +203,7 @@ impl Run {
 
     /// Everything that goes on beside the rounds. Never ends. Faults make it fail all the time, so it just goes on.
     async fn work(&self) {
-        let ([free, second, missioner], log) = (&self.agents, &self.log);
+        let ([free, second, missioner, checked], log) = (&self.agents, &self.log);
         let land = async |agent: &Agent, pause| loop {
             agent.attempt(log, &[]).await;
             agent.pause(pause).await;
@@ -227,6 +230,7 @@ impl Run {
             heads,
             land(free, FREE_AGENT_PAUSE),
             land(second, OTHER_AGENTS_PAUSE),
+            land(checked, OTHER_AGENTS_PAUSE),
             missions,
             backups
         );

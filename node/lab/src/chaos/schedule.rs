@@ -54,6 +54,7 @@ pub(super) enum Target {
     Sentinel,
     Actuator,
     Gate,
+    Runner,
     All,
 }
 
@@ -102,9 +103,14 @@ impl Fault {
             _ if self == Fault::LAST => Expected::Stops,
             (Kind::Loss | Kind::Delay | Kind::Narrow, _)
             | (Kind::Pair, Target::Sentinel | Target::Actuator)
-            | (_, Target::Leader | Target::Follower | Target::Verifier | Target::TwoVerifiers) => {
-                Expected::GoesOn
-            }
+            | (
+                _,
+                Target::Leader
+                | Target::Follower
+                | Target::Verifier
+                | Target::TwoVerifiers
+                | Target::Runner,
+            ) => Expected::GoesOn,
             _ => Expected::Returns,
         }
     }
@@ -118,14 +124,17 @@ impl Kind {
     }
 
     fn targets(self) -> Vec<Target> {
-        use Target::{Actuator, All, Follower, Gate, Leader, Sentinel, TwoVerifiers, Verifier};
+        use Target::{
+            Actuator, All, Follower, Gate, Leader, Runner, Sentinel, TwoVerifiers, Verifier,
+        };
         match self {
             Kind::Pair => vec![Follower, Verifier, TwoVerifiers, Sentinel, Actuator, Gate],
             Kind::Replace => Vec::new(),
             Kind::SlowReturn => vec![Follower],
             Kind::KillAll | Kind::Restart => vec![All],
             Kind::OldDisk => vec![Leader, Follower, Verifier, Actuator, Gate],
-            _ => vec![Leader, Follower, Verifier, Sentinel, Actuator, Gate],
+            Kind::Fsync => vec![Leader, Follower, Verifier, Sentinel, Actuator, Gate],
+            _ => vec![Leader, Follower, Verifier, Sentinel, Actuator, Gate, Runner],
         }
     }
 }
