@@ -7,6 +7,7 @@ mod ballots;
 mod bench;
 mod certificates;
 mod chaos;
+mod checks;
 mod clients;
 mod cluster;
 mod console;

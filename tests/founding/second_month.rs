@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::*;
 
 /// The hosts that join.
-pub(super) const HOSTS: [&str; 2] = ["n4", "v5"];
+pub(super) const HOSTS: [&str; 3] = ["n4", "v5", "build"];
 const FILES: &str = "--dataset drills.txt --rollback-plan back.txt";
 const WEB: &str = "/srv/git/web.git";
 const WEB_GATE: &str = "/etc/redlatch/gate-web";
@@ -54,9 +54,10 @@ impl Story {
         self.replace_verifier(page);
         land_quietly(&robin, &ci, "with-v5");
         self.renew_and_revoke(page);
+        self.require_check(page, &robin);
         self.assert_typed("docs/operate/second-month.md");
         self.recover(page);
-        land_quietly(&robin, &ci, "recovered");
+        land_checked(&robin, "recovered");
     }
 
     /// Olga proposes a change, and Anna approves it. Returns when it is in force.
@@ -284,6 +285,23 @@ impl Story {
         });
     }
 
+    fn require_check(&mut self, page: &Page<'_>, robin: &Machine) {
+        let file = self.machines["build"].settings().join("build.enrol");
+        let seen = self.enrol_newcomer("build", "redlatch enrol runner build", &file);
+        let fingerprint = self.admit(page, ("build", "build"), "--repository demo", &seen);
+        let install = format!(
+            "redlatch install build.admission --repository demo=ssh://git.example.com{BARE}"
+        );
+        self.answers("build", &install, &fingerprint);
+        self.start_host("runner", "build");
+        self.decide(
+            page,
+            r#"redlatch propose check test --repository demo --command "make test""#,
+        );
+        land_checked(robin, "checked");
+        self.machines["build"].done("redlatch doctor");
+    }
+
     fn renew_and_revoke(&self, page: &Page<'_>) {
         let sam = &self.machines["sam"];
         let fingerprint = self.admit(page, ("sam", "sam"), "--renew --days 730", "");
@@ -392,4 +410,11 @@ fn attest(agent: &Machine, ci: &Machine, commit: &str, name: &str) {
         clone.display()
     ));
     agent.receive(&ci.home().join(out), &receipt);
+}
+
+/// The agent lands a commit without evidence, and the runner service checks it.
+fn land_checked(robin: &Machine, name: &str) {
+    commit(robin, name);
+    let shown = robin.done(&format!("cd work && git config remote.origin.url ssh://git.example.com{BARE} && redlatch land --ref main 2>&1"));
+    assert!(shown.contains("check test: passed on build"), "{shown}");
 }

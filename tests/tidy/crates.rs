@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 28] = [
+const EDGES: [(&str, &[&str]); 29] = [
     (
         "redlatch-fakes",
         &["types", "proto", "base", "journal", "kit"],
@@ -76,6 +76,10 @@ const EDGES: [(&str, &[&str]); 28] = [
         &[
             "types", "proto", "link", "service", "journal", "gate", "client", "terminal",
         ],
+    ),
+    (
+        "redlatch-runner",
+        &["types", "proto", "link", "service", "gate", "client"],
     ),
     (
         "redlatch-admin",

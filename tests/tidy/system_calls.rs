@@ -38,8 +38,13 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
     RestrictedCall {
         call: "fs::write(",
         with: "",
-        // The engine writes its stop record after the disk has failed, so a plain write must do.
-        allowed_files: &["proto/base/src/file.rs", "raft/store/src/rocks.rs"],
+        // The engine writes its stop record after the disk has failed, so a plain write must do. The files of a
+        // cgroup cannot be replaced.
+        allowed_files: &[
+            "proto/base/src/file.rs",
+            "raft/store/src/rocks.rs",
+            "node/runner/src/sandbox/cgroup.rs",
+        ],
         instead: "redlatch_link::file::replace_file: whole or not at all, synced",
     },
     RestrictedCall {
@@ -52,8 +57,11 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "thread::spawn(",
         with: "",
         // This thread notices that the reader of standard output is gone. It must wait in a
-        // blocking system call.
-        allowed_files: &["node/terminal/src/output.rs"],
+        // blocking system call. Bubblewrap dies with its thread, so each sandbox has one.
+        allowed_files: &[
+            "node/terminal/src/output.rs",
+            "node/runner/src/sandbox/mod.rs",
+        ],
         instead: "redlatch_link::world::spawn: system threads do not exist in the simulated world",
     },
     RestrictedCall {

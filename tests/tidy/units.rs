@@ -26,6 +26,9 @@ const HARDENED: [&str; 8] = [
     "SystemCallFilter=@system-service",
 ];
 
+/// The last lines of [`HARDENED`] would break bubblewrap, which restricts each check in their place.
+const BREAK_BUBBLEWRAP: usize = 3;
+
 /// Line for a unit that runs commands of the tool and ends, instead of [`HARDENED`]'s first line.
 const RUNS_COMMANDS: &str = "Type=oneshot";
 /// Line for processes that become ready only after their peers.
@@ -114,7 +117,12 @@ fn unit_mismatches(
     let for_binary = lines_for_binary(unit, binary.unwrap_or_default());
     let has = |line: &str| unit.lines().any(|it| it == line);
     let runs_commands = binary == Some("redlatch") && has(RUNS_COMMANDS);
-    let hardened = HARDENED.iter().skip(usize::from(runs_commands));
+    let left_out = if binary == Some("redlatch-runner") {
+        BREAK_BUBBLEWRAP
+    } else {
+        0
+    };
+    let hardened = HARDENED[usize::from(runs_commands)..HARDENED.len() - left_out].iter();
     for line in hardened.copied().chain(for_binary) {
         if !has(line) {
             report(format!("lacks the line {line}"));

@@ -497,7 +497,7 @@ fn print_running(
         let next = match processes.iter().any(|it| it.role == "runner") {
             true => format!(
                 "commit in your clone, and run `redlatch --dir {} land`",
-                std::path::absolute(folder).unwrap_or_default().display()
+                folder.canonicalize().unwrap_or(folder.to_owned()).display()
             ),
             false => format!("try `redlatch --dir {} status`", folder.display()),
         };

@@ -12,13 +12,13 @@ use redlatch_types::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
 #[derive(Args)]
 pub(crate) struct Land {
     /// Path or URL of the gated repository. Default: the one in the configuration, or else the clone's remote.
-    #[arg(long, value_name = "URL_OR_PATH")]
+    #[arg(long, value_name = "URL_OR_PATH", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     repo: Option<String>,
     /// The repository's name in grants. Not needed if --repo tells it, or if the subject may use only one.
     #[arg(long, value_name = "NAME")]
     repository: Option<Name>,
     /// The branch: main, or refs/heads/main. Default: the one that the current branch follows, or else the default branch.
-    #[arg(long = "ref", value_name = "REF")]
+    #[arg(long = "ref", value_name = "REF", value_parser = branch)]
     reference: Option<String>,
     /// The commit to land: an id, a branch, or any other name that git resolves in --source.
     #[arg(long, value_name = "COMMIT", default_value = "HEAD")]
@@ -89,4 +89,11 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
             ("outcome", answer.outcome.clone()),
         ])
     })
+}
+
+/// An unset variable of a script must not mean the default branch.
+fn branch(name: &str) -> Result<String, &'static str> {
+    Some(name.to_owned())
+        .filter(|it| !it.is_empty())
+        .ok_or("name a branch, such as main")
 }

@@ -150,7 +150,20 @@ impl Client {
                 .hint("pass --config PATH, or --dir DIR for a development organism"));
         }
         let genesis = setup::read_genesis(&config.genesis)?.record().clone();
-        let dialer = Dialer::new(Credentials::load(&config.tls)?);
+        let credentials = Credentials::load(&config.tls)?;
+        Client::of_files(config, genesis, credentials)
+    }
+
+    /// Like [`Client::open`], for a service that has read these files before its runtime started.
+    ///
+    /// # Errors
+    /// [`Failure`] if the stored rosters or an address cannot be used.
+    pub fn of_files(
+        config: ClientConfig,
+        genesis: GenesisV1,
+        credentials: Credentials,
+    ) -> Result<Client, Failure> {
+        let dialer = Dialer::new(credentials);
         let rosters = crate::rosters::read(&config.state, &genesis)?;
         Ok(Client {
             nodes: Nodes::of_roster(&dialer, rosters.roster(), &config.nodes)?,

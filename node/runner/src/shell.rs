@@ -7,7 +7,7 @@ use redlatch_client::client::random;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::transport::Credentials;
-use redlatch_link::{Role, keys};
+use redlatch_link::{Role, keys, setup};
 use redlatch_runner::config::RunnerConfig;
 use redlatch_runner::pull::Pull;
 use redlatch_runner::sandbox::{Bubblewrap, Isolation};
@@ -15,7 +15,7 @@ use redlatch_runner::worker::ClientWorker;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, Service, Settings};
 use redlatch_service::store::DataFolder;
-use redlatch_types::records::OrganismKind;
+use redlatch_types::records::{GenesisV1, OrganismKind};
 
 /// Most jobs at a time.
 const SLOTS_MAX: usize = 256;
@@ -23,7 +23,8 @@ const SLOTS_MAX: usize = 256;
 pub(super) struct Runner;
 
 pub(super) struct Files {
-    client: Client,
+    genesis: GenesisV1,
+    credentials: Credentials,
     isolation: Isolation,
 }
 
@@ -72,8 +73,9 @@ impl Service for Runner {
         if !(1..=SLOTS_MAX).contains(&config.slots) {
             return usage(format!("`slots` must be 1 to {SLOTS_MAX}"));
         }
-        let client = Client::open(config.client()).map_err(of_client)?;
-        let identity = client.credentials().identity();
+        let genesis = setup::read_genesis(&config.genesis)?.record().clone();
+        let credentials = Credentials::load(&config.tls)?;
+        let identity = credentials.identity();
         if identity.role != Role::Runner {
             return usage(format!(
                 "the certificate is that of {}, and not of a runner",
@@ -83,16 +85,18 @@ impl Service for Runner {
         keys::load_key(&config.signing_key)?;
         let hidden = [&config.signing_key, &config.tls.key, &config.data];
         let isolation = Isolation::find(&config.sandbox, &hidden.map(|it| it.as_path()))?;
-        if let (Isolation::None(reason), OrganismKind::Production) =
-            (&isolation, client.genesis.kind)
-        {
+        if let (Isolation::None(reason), OrganismKind::Production) = (&isolation, genesis.kind) {
             return Err(Failure::new(
                 ExitCode::Usage,
                 format!("checks cannot be isolated: {reason}"),
             )
             .hint("install bubblewrap 0.8 or later, and allow user namespaces"));
         }
-        Ok(Files { client, isolation })
+        Ok(Files {
+            genesis,
+            credentials,
+            isolation,
+        })
     }
 
     fn flaws(config: &RunnerConfig, _: &Files) -> Vec<Flaw> {
@@ -102,7 +106,7 @@ impl Service for Runner {
     }
 
     fn credentials(files: &Files) -> &Credentials {
-        files.client.credentials()
+        &files.credentials
     }
 
     fn remarks(files: &Files) -> Vec<String> {
@@ -130,7 +134,9 @@ impl Service for Runner {
         }
         let sandbox = Bubblewrap::new(config.sandbox.clone(), files.isolation, &config.data)?;
         let slots = config.slots;
-        let worker = Arc::new(ClientWorker::new(files.client, sandbox, config));
+        let client = Client::of_files(config.client(), files.genesis, files.credentials)
+            .map_err(of_client)?;
+        let worker = Arc::new(ClientWorker::new(client, sandbox, config));
         let pull = Pull::new(Arc::clone(&worker) as _, slots, random(), &diagnostics);
         tracing::info!(slots, "running");
         Ok(Process {

@@ -468,9 +468,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
             Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
         }
         RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
-        RawCommand::VerifyMission(reading) => {
-            Command::VerifyMission(Box::new(open_reading(*reading)?))
-        }
+        RawCommand::VerifyMission(it) => Command::VerifyMission(Box::new(open_reading(*it)?)),
         RawCommand::AnswerMission(answer) => {
             Command::AnswerMission(Box::new(SignedMissionAnswer::check(*answer)?))
         }

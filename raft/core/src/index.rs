@@ -4,11 +4,11 @@
 
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{
-    MissionBasis, MissionChange, MissionEventV1, SovereignActionIntentV1,
+    GateReceiptV1, MissionBasis, MissionChange, MissionEventV1, SovereignActionIntentV1,
 };
 use redlatch_types::{
-    CapabilityId, Digest, EventId, IntentDigest, LatchNumber, MarkerNumber, MissionNumber,
-    SubjectId, TickNumber, TransactionId,
+    CapabilityId, Digest, Envelope, EventId, IntentDigest, LatchNumber, MarkerNumber,
+    MissionNumber, SubjectId, TickNumber, TransactionId,
 };
 
 /// A key under which a leaf can be found.
@@ -139,10 +139,7 @@ impl IndexKey {
             Event::StateRoot(_) => vec![IndexKey::StateRoot],
             Event::ChallengeIssued(_, _, o) | Event::MissionsRecorded(_, o) => vec![origin(o)],
             Event::CheckRequested(_, o) => vec![origin(o)],
-            Event::CheckReported(_, it, envelope) => vec![IndexKey::CheckResult(
-                it.release_candidate_digest,
-                envelope.digest(),
-            )],
+            Event::CheckReported(_, receipt, envelope) => vec![of_result(receipt, envelope)],
             Event::Mission(event) => of_mission(event),
             Event::Activated(id, ..) => vec![IndexKey::Effect(*id), IndexKey::Activated(*id)],
             Event::EffectResolved(id, ..) => vec![IndexKey::Effect(*id)],
@@ -172,6 +169,10 @@ impl IndexKey {
             | Event::Refused(..) => Vec::new(),
         }
     }
+}
+
+fn of_result(receipt: &GateReceiptV1, envelope: &Envelope) -> IndexKey {
+    IndexKey::CheckResult(receipt.release_candidate_digest, envelope.digest())
 }
 
 /// The keys under which an event of a mission can be found.

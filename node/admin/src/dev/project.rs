@@ -10,6 +10,7 @@ use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, usual_paths};
 use redlatch_client::{Failure, environment};
 use redlatch_link::exit::ExitCode;
+use redlatch_link::file::FileError;
 use redlatch_terminal::output;
 
 use crate::found::init::runner::Sandbox;
@@ -63,12 +64,12 @@ impl Project {
         };
         let mut shape = shape.clone();
         shape.checks = vec![check.record().map_err(usage)?];
-        shape.sandbox =
-            Some(self.sandbox(command, &std::path::absolute(folder).unwrap_or_default()));
+        let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
+        shape.sandbox = Some(self.sandbox(command, &absolute));
         init::make(folder, &shape)?;
         copy(
             repo,
-            &folder.join(format!("repositories/{}.git", shape.repository)),
+            &absolute.join(format!("repositories/{}.git", shape.repository)),
             folder,
         )
         .inspect_err(|_| {

@@ -314,11 +314,8 @@ pub(crate) fn print(
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
         PartyRole::Runner => {
-            return print_runner(
-                client(files, addresses),
-                host,
-                local(port::RUNNER_DIAGNOSTICS),
-            );
+            let diagnostics = local(port::RUNNER_DIAGNOSTICS);
+            return print_runner(client(files, addresses), host, diagnostics);
         }
         PartyRole::Agent | PartyRole::Person => {
             let made = ClientConfig {

@@ -30,6 +30,9 @@ pub(super) fn of(report: &IntentReport) -> String {
     if !decision.proven && !decision.votes.is_empty() {
         text += &format!("\n{NOT_PROVEN_NOTE}\n");
     }
+    for check in &report.checks {
+        text += &output::lines(&[("check", check.clone())]);
+    }
     for end in &report.earlier {
         text += &output::lines(&[("earlier", end.clone())]);
     }
@@ -222,6 +225,7 @@ mod tests {
             missing: Vec::new(),
             leaves: Vec::new(),
             earlier: Vec::new(),
+            checks: Vec::new(),
         }
     }
 

@@ -23,6 +23,8 @@ pub struct IntentReport {
     pub advice: Vec<Advice>,
     /// How earlier intents for the same commit have ended, while persons decide. Not proven.
     pub earlier: Vec<String>,
+    /// The last result and the tries of each named check, while persons decide. A node reports them.
+    pub checks: Vec<String>,
     /// What a decision still needs. Empty once the intent is decided.
     pub missing: Vec<String>,
     /// What the reader can do next, if anything.

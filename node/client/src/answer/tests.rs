@@ -318,7 +318,7 @@ structures! {
     Serving { url }
     IntentReport {
         intent, state, summary, action, resource, change, proposer, executor, decision, advice, missing, next,
-        leaves, earlier
+        leaves, earlier, checks
     }
     IntentLeaf { proven, leaf }
     Status {
@@ -517,7 +517,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 65, "{visited:?}");
+    assert_eq!(visited.len(), 67, "{visited:?}");
 }
 
 #[test]

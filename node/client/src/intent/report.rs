@@ -72,18 +72,25 @@ impl Client {
 /// node says all this, and nothing proves it.
 pub(crate) async fn fetch_advice(client: &Client, intent: IntentDigest) -> Vec<Advice> {
     let progress = fetch_progress(client, intent).await;
-    for end in earlier_ends(&progress) {
-        client
-            .reporter()
-            .notice(format!("earlier: {}", escape::value(&end)));
+    for kind in [CHECK_NOTE, EARLIER_NOTE] {
+        for note in notes(&progress, kind) {
+            client
+                .reporter()
+                .notice(format!("{kind}{}", escape::value(&note)));
+        }
     }
     votes::advice_of_node(&progress.advice)
 }
 
-fn earlier_ends(progress: &v1::ProgressResponse) -> Vec<String> {
+/// How a node's note about a named check begins.
+const CHECK_NOTE: &str = "check ";
+/// How a node's note about an earlier intent begins.
+const EARLIER_NOTE: &str = "earlier: ";
+
+fn notes(progress: &v1::ProgressResponse, kind: &str) -> Vec<String> {
     let notes = progress.notes.iter();
     notes
-        .filter_map(|it| Some(it.strip_prefix("earlier: ")?.to_owned()))
+        .filter_map(|it| Some(it.strip_prefix(kind)?.to_owned()))
         .collect()
 }
 
@@ -246,7 +253,8 @@ fn report(facts: &IntentFacts) -> IntentReport {
         },
         decision,
         advice: votes::advice_of_node(&progress.advice),
-        earlier: earlier_ends(progress),
+        earlier: notes(progress, EARLIER_NOTE),
+        checks: notes(progress, CHECK_NOTE),
         missing,
         leaves: leaves.collect(),
     }

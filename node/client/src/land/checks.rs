@@ -7,7 +7,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
-use redlatch_types::records::{BaseV1, CheckRequestV1, CheckV1, GitRef, Text};
+use redlatch_types::records::{BaseV1, CheckRequestV1, CheckV1, GateVerdict, GitRef, Text};
 use redlatch_types::{Bytes, Digest, Name, Refusal};
 
 use super::Plan;
@@ -262,7 +262,11 @@ impl Collector<'_> {
                 sentences.join("; ")
             );
             if job.state != "passed" {
-                return Err(self.failed(check, &result, &found.log_digest).await);
+                let failure = self.failed(check, &result, &found.log_digest).await;
+                return Err(match found.verdict {
+ GateVerdict::NothingChecked => failure.hint("a command that prints nothing has checked nothing: make it print what it checks"),
+ _ => failure,
+});
             }
             self.client.report(Progress::Check(
                 check.name.clone(),

@@ -648,7 +648,7 @@ mod tests {
         let command = options(ProofMethod::Command, "make test");
         assert_eq!(command, "");
         for (target, expected) in [
-            ("https://example.org/version", "--host HOST"),
+            ("https://example.org/version", "--host example.org"),
             ("refs/heads/main", ""),
             ("docs/a.md", ""),
         ] {

@@ -56,6 +56,10 @@ pub(super) async fn page_of(
         h2 { "The decision so far" }
         (standing(&intent, &report, live.as_ref()))
         (findings(&report))
+        @if !report.checks.is_empty() {
+            h2 { "Checks" }
+            ul #checks { @for check in &report.checks { li { (escape::value(check)) } } }
+        }
         @if !report.earlier.is_empty() {
             h2 { "This commit was proposed before" }
             ul #earlier { @for end in &report.earlier { li { (escape::value(end)) } } }

@@ -10,6 +10,7 @@ use std::process::Command;
 
 use redlatch_client::attest::self_checking;
 use redlatch_client::client::random;
+use redlatch_link::file::{self, Access};
 use redlatch_types::{Canonical, Digest};
 use rustix::process::{Resource, geteuid, getrlimit};
 use tempfile::TempDir;
@@ -112,9 +113,10 @@ impl Launch {
             [Some(tree), Some(launch.own.path()), filled, next].map(|it| it.map(Path::to_owned));
         let mut inside = host.clone();
         if is_isolated {
-            for (path, name) in inside
-                .iter_mut()
-                .zip(["/source", "/work", "/cache", "/next-cache"])
+            for (path, name) in
+                inside
+                    .iter_mut()
+                    .zip(["/source", "/check", "/cache", "/next-cache"])
             {
                 *path = path.is_some().then(|| name.into());
             }
@@ -155,7 +157,7 @@ impl Launch {
     fn bubblewrap(
         &mut self,
         config: &SandboxConfig,
-        [tree, _, filled, next]: &[Option<PathBuf>; 4],
+        host: &[Option<PathBuf>; 4],
     ) -> io::Result<()> {
         self.add([program("bwrap")?]);
         self.add([
@@ -179,55 +181,7 @@ impl Launch {
             ]),
             None => self.add(["--unshare-user", "--disable-userns", "--cap-drop", "ALL"]),
         }
-        self.add(["--proc", "/proc", "--dev", "/dev"]);
-        let size = config.disk_bytes_max.to_string();
-        for folder in ["/work", "/tmp", "/dev/shm"] {
-            self.add(["--perms", "1777", "--size", &size, "--tmpfs", folder]);
-        }
-        let visible: Vec<PathBuf> = visible(config)
-            .into_iter()
-            .filter(|it| it.exists())
-            .collect();
-        // Bubblewrap would make the folders above a mount as private as they are on the host.
-        let above: BTreeSet<&Path> = visible
-            .iter()
-            .flat_map(|it| it.ancestors().skip(1))
-            .collect();
-        for folder in above
-            .into_iter()
-            .filter(|it| !["/", "/tmp", "/work"].map(Path::new).contains(it))
-        {
-            self.add([
-                Path::new("--perms"),
-                Path::new("0755"),
-                Path::new("--dir"),
-                folder,
-            ]);
-        }
-        for path in &visible {
-            self.add([Path::new("--ro-bind"), path, path]);
-        }
-        let (passwd, user) = (
-            self.own.path().join("passwd"),
-            self.user.unwrap_or(geteuid().as_raw()),
-        );
-        fs::write(
-            &passwd,
-            format!("check:x:{user}:{user}::/work/home:/bin/sh\n"),
-        )?;
-        fs::set_permissions(&passwd, Permissions::from_mode(0o644))?;
-        let mounts = [
-            ("--ro-bind", &Some(passwd), "/etc/passwd"),
-            ("--ro-bind", tree, "/source"),
-            ("--ro-bind", filled, "/cache"),
-            ("--bind", next, "/next-cache"),
-        ];
-        for (option, host, inside) in mounts {
-            self.add(
-                host.iter()
-                    .flat_map(|host| [Path::new(option), host, Path::new(inside)]),
-            );
-        }
+        self.mounts(config, host)?;
         self.add([
             "--remount-ro",
             "/dev",
@@ -252,9 +206,67 @@ impl Launch {
         self.add([program("prlimit")?]);
         self.add([
             &format!("--nproc={processes}"),
-            &format!("--fsize={size}"),
+            &format!("--fsize={}", config.disk_bytes_max),
             "--core=0",
         ]);
+
+        Ok(())
+    }
+
+    /// `host` has the checkout, the own folder, and the caches to read and to fill.
+    fn mounts(
+        &mut self,
+        config: &SandboxConfig,
+        [tree, _, filled, next]: &[Option<PathBuf>; 4],
+    ) -> io::Result<()> {
+        self.add(["--proc", "/proc", "--dev", "/dev"]);
+        let size = config.disk_bytes_max.to_string();
+        for folder in ["/check", "/tmp", "/dev/shm"] {
+            self.add(["--perms", "1777", "--size", &size, "--tmpfs", folder]);
+        }
+        let visible: Vec<PathBuf> = visible(config)
+            .into_iter()
+            .filter(|it| it.exists())
+            .collect();
+        // Bubblewrap would make the folders above a mount as private as they are on the host.
+        let above: BTreeSet<&Path> = visible
+            .iter()
+            .flat_map(|it| it.ancestors().skip(1))
+            .collect();
+        for folder in above
+            .into_iter()
+            .filter(|it| !["/", "/tmp", "/check"].map(Path::new).contains(it))
+        {
+            self.add([
+                Path::new("--perms"),
+                Path::new("0755"),
+                Path::new("--dir"),
+                folder,
+            ]);
+        }
+        for path in &visible {
+            self.add([Path::new("--ro-bind"), path, path]);
+        }
+        let (passwd, user) = (
+            self.own.path().join("passwd"),
+            self.user.unwrap_or(geteuid().as_raw()),
+        );
+        let line = format!("check:x:{user}:{user}::/check/home:/bin/sh\n");
+        file::create_file(&passwd, line.as_bytes(), Access::Public).map_err(io::Error::other)?;
+        // A umask must not hide the file from the command's account.
+        fs::set_permissions(&passwd, Permissions::from_mode(0o644))?;
+        let mounts = [
+            ("--ro-bind", &Some(passwd), "/etc/passwd"),
+            ("--ro-bind", tree, "/source"),
+            ("--ro-bind", filled, "/cache"),
+            ("--bind", next, "/next-cache"),
+        ];
+        for (option, host, inside) in mounts {
+            self.add(
+                host.iter()
+                    .flat_map(|host| [Path::new(option), host, Path::new(inside)]),
+            );
+        }
         Ok(())
     }
 }

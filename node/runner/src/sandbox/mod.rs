@@ -1,9 +1,9 @@
 //! Runs a command under bubblewrap.
 //!
 //! ```text
-//!   /usr, toolchains, a few files of /etc   read-only
-//!   /work/tree, /work/home, /tmp, /dev/shm  in memory, of limited size, gone at the end
-//!   processes, network, IPC                 namespaces of its own
+//!   /usr, toolchains, a few files of /etc     read-only
+//!   /check/tree, /check/home, /tmp, /dev/shm  in memory, of limited size, gone at the end
+//!   processes, network, IPC                   namespaces of its own
 //! ```
 //!
 //! A cgroup limits memory and processes, if the service manager has delegated one. Otherwise a watchdog and a resource

@@ -21,7 +21,7 @@ mod settings;
 mod walk;
 
 #[cfg(all(test, not(madsim)))]
-pub(super) mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 

@@ -28,11 +28,12 @@ mod missions;
 mod organism;
 mod persons;
 mod recovery;
+mod stops;
 #[allow(
     unused_imports,
     reason = "not every user of this world has persons decide or changes the organism"
 )]
-pub use {checks::*, histories::*, missions::*, organism::*, persons::*, recovery::*};
+pub use {checks::*, histories::*, missions::*, organism::*, persons::*, recovery::*, stops::*};
 
 pub const START: u64 = 1_800_000_000_000;
 pub const MINUTE: u64 = limits::MINUTE_MS;
@@ -652,150 +653,4 @@ pub fn vote_key(verifier: &VerifierId) -> u8 {
         .iter()
         .find(|(name, ..)| *name == verifier.as_str())
         .map_or(99, |(_, vote_key, _)| *vote_key)
-}
-
-/// The sentinel's outbox: its REDs, numbered and chained by hash.
-pub struct Outbox {
-    /// Number of the sentinel's key.
-    pub sentinel: u8,
-    pub number: u64,
-    pub root: Digest,
-    pub entries: Vec<Envelope>,
-}
-impl Outbox {
-    pub fn new() -> Outbox {
-        Outbox::of(SENTINEL)
-    }
-    pub fn of(sentinel: u8) -> Outbox {
-        Outbox {
-            sentinel,
-            number: 0,
-            root: Digest::ZERO,
-            entries: Vec::new(),
-        }
-    }
-    pub fn verdict(scope: &RedScope, verbs: &[u64], plan: Option<Digest>) -> RedVerdictV1 {
-        let (scope_kind, scope_value) = scope.to_kind_and_value();
-        RedVerdictV1 {
-            verdict_id: digest("red"),
-            scope_kind,
-            scope_value,
-            negative_verbs: verbs.to_vec(),
-            rollback_candidate_plan_digest_optional: plan,
-            reason: Text::new("because").unwrap(),
-            issued_at: START,
-        }
-    }
-    pub fn push(
-        &mut self,
-        scope: Scope,
-        source: Option<IntentDigest>,
-        verdict: Vec<u8>,
-    ) -> Envelope {
-        let verdict = Bytes(verdict);
-        let number = OutboxEpoch(self.number + 1);
-        let previous = self.root;
-        let root = SentinelRedOutboxV1::root_after(
-            &previous,
-            number,
-            &Digest::of(&verdict.0),
-            source.as_ref(),
-        );
-        let record = SentinelRedOutboxV1 {
-            outbox_epoch: number,
-            previous_outbox_root_digest: previous,
-            red_verdict: verdict,
-            source_intent_digest_optional: source,
-            signed_outbox_root_digest: root,
-            protected_latest_outbox_epoch: number,
-        };
-        self.number += 1;
-        self.root = root;
-        let envelope = Envelope::seal(scope, &key(self.sentinel), &record);
-        self.entries.push(envelope.clone());
-        envelope
-    }
-    /// A RED that orders the rollback of `source` by its bound plan, and of other effects in the
-    /// scope.
-    pub fn red_with_rollback(
-        &mut self,
-        world: &World,
-        scope: &RedScope,
-        source: IntentDigest,
-    ) -> RawCommand {
-        let intent = world.intent(source);
-        let plan = intent.rollback.digest(&intent.payload);
-        let verbs = [NegativeVerb::Rollback.number()];
-        let verdict = Outbox::verdict(scope, &verbs, Some(plan)).to_canonical();
-        RawCommand::LatchRed(vec![self.push(world.scope(), Some(source), verdict)])
-    }
-    /// A RED that stops this scope.
-    pub fn red(&mut self, world: &World, scope: &RedScope) -> RawCommand {
-        let source = match scope {
-            RedScope::Intent(d) => Some(*d),
-            _ => None,
-        };
-        let verdict = Outbox::verdict(scope, &[], None).to_canonical();
-        RawCommand::LatchRed(vec![self.push(world.scope(), source, verdict)])
-    }
-}
-
-impl World {
-    /// Applies a RED. Returns the number of its latch.
-    pub fn latch(&mut self, command: RawCommand) -> LatchNumber {
-        match self.ok(command) {
-            Accepted::Latched(numbers) => *numbers.last().expect("must return a latch"),
-            other => panic!("{other:?}"),
-        }
-    }
-    /// The actuator's next attempt to carry out the stop of a latch.
-    pub fn attempt(&mut self, latch: LatchNumber) -> SafetyActionIntentV1 {
-        let governance = self.state.authority.governance.clone().unwrap();
-        let stored = self.state.authority.latches[&latch].clone();
-        let previous = stored.attempt.as_ref().map(|a| &a.intent);
-        SafetyActionIntentV1::derive(
-            &stored.receipt,
-            governance.roster.actuator.pin_digest(),
-            Rebase {
-                attempt_sequence: previous.map_or(1, |p| p.attempt_sequence + 1),
-                rebased_from: previous.map(|p| p.digest()),
-                expected_autonomy_epoch: governance.epoch.autonomy_epoch,
-                attempt_idempotency_key: self.unused_digest(),
-                nonce: self.unused_digest(),
-            },
-        )
-    }
-    pub fn store_attempt(&mut self, latch: LatchNumber) -> SafetyActionIntentV1 {
-        let attempt = self.attempt(latch);
-        self.ok(RawCommand::StoreSafetyIntent(Box::new(attempt.clone())));
-        attempt
-    }
-    pub fn capability_command(&self, attempt: &SafetyActionIntentV1, n: u8) -> RawCommand {
-        let capability = SafetyCapabilityV1::of(attempt);
-        RawCommand::PrepareSafety(Envelope::seal(self.scope(), &key(n), &capability))
-    }
-    pub fn prepare_safety(&mut self, latch: LatchNumber) -> TransactionId {
-        let attempt = self.store_attempt(latch);
-        let command = self.capability_command(&attempt, ACTUATOR);
-        match self.ok(command) {
-            Accepted::SafetyPrepared(id) => id,
-            other => panic!("{other:?}"),
-        }
-    }
-    /// Carries out the stop of a latch to its end.
-    pub fn stop(&mut self, latch: LatchNumber) -> TransactionId {
-        let id = self.prepare_safety(latch);
-        self.ok(RawCommand::ClaimSafety(id));
-        self.ok(RawCommand::FinishSafety(id));
-        id
-    }
-    /// The sentinel's acknowledgement of a latch, for the outbox entry with this number.
-    pub fn ack(&self, latch: LatchNumber, number: u64) -> RawCommand {
-        let record = OutboxAckV1 {
-            latch,
-            outbox_epoch: OutboxEpoch(number),
-            sentinel_key: key(SENTINEL).public_key(),
-        };
-        RawCommand::AcknowledgeOutbox(Envelope::seal(self.scope(), &key(SENTINEL), &record))
-    }
 }

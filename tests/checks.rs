@@ -1,0 +1,617 @@
+//! Named checks with real runners: from `redlatch dev --repo` to a landing, races, outages, stops and missions.
+
+use std::io::Write;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use redlatch_fakes::git::run as git;
+use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
+use redlatch_tests::organism::Organism;
+use redlatch_tests::process::{Answer, Process, command, page};
+use redlatch_tests::{StateFolder, binary, eventually};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+const REFUSED: i32 = 3;
+const UNAVAILABLE: i32 = 4;
+
+/// The script of the check. It runs each file `*.test`.
+const SCRIPT: &str =
+    "for it in *.test; do echo $it; sh $it || { echo \"FAILED $it\"; exit 1; }; done\n";
+
+/// A clone in which a user types commands.
+struct Checkout {
+    folder: PathBuf,
+    organism: PathBuf,
+    subject: String,
+}
+
+impl Checkout {
+    /// A new repository with the script and one test.
+    fn new(folder: PathBuf, organism: PathBuf) -> Checkout {
+        std::fs::create_dir_all(&folder).expect("writable");
+        git(&folder, &["init", "-q", "--template=", "-b", "main", "."]);
+        let clone = Checkout {
+            folder,
+            organism,
+            subject: "agent".to_owned(),
+        };
+        clone.commit("check.sh", SCRIPT);
+        clone.commit("first.test", "true\n");
+        clone
+    }
+
+    /// A clone of the organism's gated repository.
+    fn of(organism: &Organism, subject: &str) -> Checkout {
+        let (folder, bare) = (
+            organism.path(subject),
+            organism.bare().display().to_string(),
+        );
+        git(
+            Path::new("/"),
+            &["clone", "-q", "--template=", "-b", "main", &bare, &folder],
+        );
+        Checkout {
+            folder: folder.into(),
+            organism: organism.organism_folder(),
+            subject: subject.to_owned(),
+        }
+    }
+
+    fn git(&self, line: &str) -> String {
+        git(&self.folder, &line.split(' ').collect::<Vec<_>>())
+    }
+
+    fn commit(&self, file: &str, content: &str) -> String {
+        std::fs::write(self.folder.join(file), content).expect("writable");
+        self.git(&format!("add {file}"));
+        self.git(&format!("commit -q -m {file}"));
+        self.git("rev-parse HEAD")
+    }
+
+    fn command(&self, subject: &str, line: &str) -> Command {
+        let mut tool = command(&binary("redlatch"));
+        tool.current_dir(&self.folder)
+            .env("REDLATCH_DIR", &self.organism);
+        tool.args(["--as", subject]).args(line.split(' '));
+        tool
+    }
+
+    fn run(&self, line: &str) -> Answer {
+        Answer::of(&mut self.command(&self.subject, line))
+    }
+
+    #[track_caller]
+    fn json(&self, subject: &str, line: &str) -> Value {
+        let answer = Answer::of(&mut self.command(subject, &format!("-o json {line}")));
+        answer.assert_exit(0, &[]);
+        answer.json()
+    }
+
+    /// Starts `redlatch land`, and waits until it has printed `progress`.
+    fn landing(&self, options: &str, progress: &str) -> Landing {
+        let log = self.folder.with_extension("log");
+        std::fs::write(&log, "").expect("writable");
+        let line = format!("land --wait 600 {options}");
+        let mut landing = Landing(Process::start(
+            &mut self.command(&self.subject, line.trim()),
+            &log,
+        ));
+        landing.wait_for(progress);
+        landing
+    }
+
+    /// Approves the one intent that waits. Returns what the person has read.
+    fn approve(&self) -> String {
+        let listed = self.json("operator", "intent list");
+        let mut intents = listed["intents"].as_array().expect("a list").iter();
+        let intent = intents
+            .find(|it| it["stage"] == "frozen")
+            .expect("an intent");
+        let line = format!(
+            "approve {} --yes",
+            intent["intent"].as_str().expect("a digest")
+        );
+        let answer = Answer::of(&mut self.command("approver", &line));
+        answer.assert_exit(0, &[]);
+        answer.out + &answer.err
+    }
+
+    fn landed(&self, revision: &str) -> String {
+        git(
+            &self.organism.join("repositories/demo.git"),
+            &["rev-parse", revision],
+        )
+    }
+}
+
+/// A running `redlatch land`.
+struct Landing(Process);
+
+impl Landing {
+    #[track_caller]
+    fn wait_for(&mut self, progress: &str) {
+        eventually(progress, STEP_TIMEOUT, || {
+            let has_ended = self.0.ended().is_some();
+            let output = self.0.output();
+            assert!(
+                !has_ended || output.contains(progress),
+                "no {progress:?} in {output}"
+            );
+            output.contains(progress).then_some(())
+        });
+    }
+
+    #[track_caller]
+    fn assert_exit(mut self, code: i32, words: &[&str]) {
+        let status = eventually("the landing ends", STEP_TIMEOUT, || self.0.ended());
+        Answer {
+            code: status.code(),
+            out: String::new(),
+            err: self.0.output(),
+        }
+        .assert_exit(code, words);
+    }
+}
+
+/// A running `redlatch-runner`.
+struct Runner {
+    process: Process,
+    port: u16,
+}
+
+impl Runner {
+    /// Starts a runner that can read the folder `signals`. `data` tells two processes of one name apart.
+    fn start(organism: &Organism, name: &str, data: &str) -> Runner {
+        let client = organism
+            .organism_folder()
+            .join(format!("clients/{name}/client.toml"));
+        let text = std::fs::read_to_string(&client).expect("a client");
+        let mut config: toml::Table = text.parse().expect("TOML");
+        config.retain(|key, _| ["genesis", "policy", "signing_key", "nodes", "tls"].contains(&key));
+        let (file, port) = (client.with_file_name("service.toml"), free_port());
+        std::fs::write(&file, config.to_string()).expect("writable");
+        std::fs::create_dir_all(organism.path("signals")).expect("writable");
+        let mut runner = command(&binary("redlatch-runner"));
+        runner.arg("--config").arg(file);
+        for setting in [
+            format!("data={}", organism.path(data)),
+            format!("repositories.demo={}", organism.bare().display()),
+            format!("sandbox.toolchains={}", organism.path("signals")),
+            format!("listen.diagnostics=127.0.0.1:{port}"),
+        ] {
+            runner.args(["--set", &setting]);
+        }
+        let log = organism.organism_folder().join(format!("logs/{data}.log"));
+        let runner = Runner {
+            process: Process::start(&mut runner, &log),
+            port,
+        };
+        eventually("the runner is ready", STEP_TIMEOUT, || {
+            (runner.page("/readyz")?.0 == 200).then_some(())
+        });
+        runner
+    }
+
+    fn page(&self, path: &str) -> Option<(u16, String)> {
+        page(([127, 0, 0, 1], self.port).into(), path)
+    }
+
+    fn wait_for_metric(&self, line: &str) {
+        eventually(line, STEP_TIMEOUT, || {
+            self.page("/metrics")?.1.contains(line).then_some(())
+        });
+    }
+}
+
+/// An organism in which `main` has its first commits, and persons have then decided the check `test`.
+fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
+    let organism = Organism::start(what);
+    let first = Checkout::new(
+        organism.path("work/main").into(),
+        organism.organism_folder(),
+    );
+    assert_eq!(organism.status()["unchecked_repositories"], json!(["demo"]));
+    let status = first.run("status");
+    assert!(status.out.contains("any command"), "{status:#?}");
+    organism
+        .land(&first.git("rev-parse HEAD"), 60)
+        .assert_exit(0, &[]);
+    for name in runners {
+        first.json("operator", &format!("admit {name} --new runner"));
+    }
+    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh"]);
+    assert_eq!(organism.status()["unchecked_repositories"], json!([]));
+    let clone = Checkout::of(&organism, "agent");
+    (organism, clone)
+}
+
+/// Commits a test that runs until the file `signals/NAME` exists.
+fn commit_held_test(organism: &Organism, clone: &Checkout, name: &str) -> String {
+    let signal = organism.path(&format!("signals/{name}"));
+    clone.commit(
+        "held.test",
+        &format!("until [ -e {signal} ]; do sleep 0.1; done\n"),
+    )
+}
+
+#[test]
+fn two_commands_lead_from_a_clone_to_its_first_landing() {
+    let folder = StateFolder::new("own-repository");
+    let clone = Checkout::new(
+        folder.path().join("project"),
+        folder.path().join("organism"),
+    );
+    let mut dev = command(&binary("redlatch"));
+    dev.current_dir(&clone.folder)
+        .args(["dev", "../organism", "--ready-within", "600"]);
+    dev.args(["--repo", ".", "--check", "sh check.sh"]);
+    let mut dev = Landing(Process::start(&mut dev, &folder.path().join("dev.log")));
+    dev.wait_for("organism land");
+    assert!(
+        !dev.0.output().contains("WITHOUT isolation"),
+        "{}",
+        dev.0.output()
+    );
+
+    let commit = clone.commit("second.test", "true\n");
+    clone
+        .run("land")
+        .assert_exit(0, &["check test: passed on runner"]);
+    assert_eq!(clone.landed("main"), commit);
+
+    a_failure_names_its_test_and_counts_the_tries(&clone);
+    a_receipt_for_another_command_does_not_count(&clone);
+    persons_decide_a_redefinition_and_a_waiver(&clone);
+
+    clone.git("checkout -q -b topic");
+    let commit = clone.commit("topic.test", "true\n");
+    clone
+        .run("land --ref topic")
+        .assert_exit(0, &["check test: passed"]);
+    assert_eq!(clone.landed("topic"), commit);
+
+    dev.0.signal(Signal::TERM);
+    dev.assert_exit(0, &["stopped"]);
+}
+
+fn a_failure_names_its_test_and_counts_the_tries(clone: &Checkout) {
+    let landed = clone.landed("main");
+    clone.commit("broken.test", "printf 'it \\033[2Kbroke\\n'; false\n");
+    let failed = clone.run("land");
+    failed.assert_exit(
+        REFUSED,
+        &[
+            "check_missing",
+            "  | FAILED broken.test",
+            "redlatch check log",
+        ],
+    );
+    assert!(!failed.err.contains('\x1b'), "{failed:#?}");
+    clone
+        .run("land")
+        .assert_exit(REFUSED, &["try 2 of this commit"]);
+    assert_eq!(clone.landed("main"), landed);
+
+    let tries = clone.json("approver", "check show")["tries"].clone();
+    assert_eq!(
+        (&tries[1]["number"], &tries[1]["state"]),
+        (&json!("2"), &json!("failed"))
+    );
+    let log = clone.json("approver", "check log");
+    assert!(
+        log["log"]
+            .as_str()
+            .expect("text")
+            .contains("FAILED broken.test"),
+        "{log}"
+    );
+
+    let digest = log["log_digest"].as_str().expect("a digest");
+    let (bare, other) = (
+        clone.organism.join("repositories/demo.git"),
+        clone.landed("main:first.test"),
+    );
+    std::fs::write(bare.join(format!("refs/redlatch/log/{digest}")), other).expect("writable");
+    clone
+        .run("check log")
+        .assert_exit(1, &["is cut or changed"]);
+    clone.git("reset -q --hard HEAD~");
+}
+
+fn a_receipt_for_another_command_does_not_count(clone: &Checkout) {
+    clone.commit("other.test", "false\n");
+    clone.json(
+        "runner",
+        "gate attest --repo . --commit HEAD --command ls --gate-id test --out ../receipt",
+    );
+    clone
+        .run("land --evidence ../receipt")
+        .assert_exit(REFUSED, &["FAILED other.test"]);
+    clone.git("reset -q --hard HEAD~");
+}
+
+fn persons_decide_a_redefinition_and_a_waiver(clone: &Checkout) {
+    clone.commit("check.sh", &format!("echo begin\n{SCRIPT}"));
+    let landing = clone.landing("", "0 of 1 persons approve");
+    let read = clone.approve();
+    assert!(
+        read.contains("0 of 1 tries failed") && read.contains("defin"),
+        "{read}"
+    );
+    landing.assert_exit(0, &[]);
+
+    clone.commit("waived", "");
+    clone
+        .run("land --waive lint")
+        .assert_exit(2, &["no check named lint"]);
+    let landing = clone.landing("--waive test", "0 of 1 persons approve");
+    let read = clone.approve();
+    assert!(read.to_lowercase().contains("waive"), "{read}");
+    landing.assert_exit(0, &[]);
+}
+
+#[test]
+fn eight_agents_land_on_one_branch_at_once_and_a_conflict_names_its_files() {
+    let (organism, first) = checked_organism("races", &["second"]);
+    let runners = ["runner", "second"].map(|it| Runner::start(&organism, it, it));
+    let drills = organism.file("drills", "100 drills");
+    let evidence = format!("--dataset {drills} --rollback-plan {drills}");
+    let agents = (1..=8).map(|number| {
+        let name = format!("agent{number}");
+        first.json("operator", &format!("admit {name} --new agent {evidence}"));
+        for _ in ["A2", "A3"] {
+            let promote = format!(
+                "grant promote --replaces {} {evidence}",
+                organism.grant_of(&name).0
+            );
+            organism.propose_and_approve(&promote.split(' ').collect::<Vec<_>>());
+        }
+        let clone = Checkout::of(&organism, &name);
+        let commit = clone.commit(&format!("{name}.test"), "true\n");
+        std::fs::write(clone.folder.join("first.test"), "not committed").expect("writable");
+        (clone, commit)
+    });
+    let agents: Vec<_> = agents.collect();
+    let landings = agents
+        .iter()
+        .map(|(clone, _)| clone.landing("--rebase", ""));
+    for landing in landings.collect::<Vec<_>>() {
+        landing.assert_exit(0, &[]);
+    }
+    for (clone, commit) in &agents {
+        first.landed(&format!("main:{}.test", clone.subject));
+        assert_eq!(clone.git("rev-parse HEAD"), *commit);
+        assert_eq!(clone.git("diff --name-only"), "first.test");
+    }
+    for runner in &runners {
+        let metrics = runner.page("/metrics").expect("it runs").1;
+        assert!(
+            !metrics.contains("redlatch_runner_jobs_total{end=\"passed\"} 0"),
+            "{metrics}"
+        );
+    }
+
+    first.commit("agent3.test", "true # another content\n");
+    first.run("land").assert_exit(REFUSED, &["--rebase"]);
+    first
+        .run("land --rebase")
+        .assert_exit(REFUSED, &["conflicts with refs/heads/main in agent3.test"]);
+}
+
+#[test]
+fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() {
+    let (mut organism, clone) = checked_organism("outages", &["second"]);
+    let commit = commit_held_test(&organism, &clone, "a");
+    clone.run("land --wait 1").assert_exit(
+        UNAVAILABLE,
+        &["no runner takes the check test", "--waive test"],
+    );
+
+    let mut first = Runner::start(&organism, "runner", "runner");
+    let mut landing = clone.landing("", "running on runner");
+    let second = Runner::start(&organism, "second", "second");
+    first.process.kill();
+    landing.wait_for("running on second");
+    let status = organism.status();
+    let is_leader = |name: &&str| {
+        status["nodes"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .any(|it| it["name"] == *name && it["role"] == "leader")
+    };
+    let leader = ["n1", "n2", "n3"]
+        .into_iter()
+        .find(is_leader)
+        .expect("a leader");
+    organism.kill(leader);
+    organism.file("signals/a", "");
+    landing.assert_exit(0, &["passed on second"]);
+    assert_eq!(clone.landed("main"), commit);
+    organism.start_again(leader);
+
+    commit_held_test(&organism, &clone, "b");
+    let landing = clone.landing("", "running on second");
+    organism.propose_and_approve(&["check", "test", "--command", "sh ./check.sh"]);
+    second.wait_for_metric("redlatch_runner_jobs_total{end=\"cancelled\"} 1");
+    organism.file("signals/b", "");
+    landing.assert_exit(0, &["sh ./check.sh"]);
+
+    let commit = clone.landed("main");
+    commit_held_test(&organism, &clone, "c");
+    let landing = clone.landing("", "running on second");
+    clone.json(
+        "operator",
+        "red raise --scope repository:demo --reason drill",
+    );
+    landing.assert_exit(REFUSED, &["red"]);
+    second.wait_for_metric("redlatch_runner_jobs_total{end=\"cancelled\"} 2");
+    organism.file("signals/c", "");
+    clone.run("land").assert_exit(REFUSED, &[]);
+    assert_eq!(clone.landed("main"), commit);
+
+    let namesake = Runner::start(&organism, "second", "namesake");
+    eventually("a runner notices its namesake", STEP_TIMEOUT, || {
+        namesake
+            .process
+            .output()
+            .contains("under this runner's name")
+            .then_some(())
+    });
+}
+
+#[test]
+fn a_runner_verifies_a_mission_on_what_it_has_landed_last() {
+    let (organism, clone) = checked_organism("delivery", &[]);
+    let runner = Runner::start(&organism, "runner", "runner");
+    let next = |mission: &str, is_reached: &dyn Fn(&Value) -> bool| {
+        eventually("the mission goes on", STEP_TIMEOUT, || {
+            Some(clone.json("agent", &format!("mission next {mission}"))).filter(is_reached)
+        })
+    };
+    let follow = |step: &str| {
+        let shown = next("m1", &|it| it["next"] == step);
+        let line = shown["command"]
+            .as_str()
+            .and_then(|it| it.strip_prefix("redlatch "));
+        clone.json("agent", line.expect("a command"));
+    };
+    let brief = "goal = 'a feature'\n[[steps]]\nland = 'main'\n[[steps]]\ncommand = 'ls feature'\n[[steps]]\nland = 'main'\n";
+    clone.json(
+        "agent",
+        &format!("mission new {}", organism.file("brief.toml", brief)),
+    );
+    clone.json("approver", "mission confirm m1 --yes");
+    clone.commit("feature", "");
+    follow("land");
+    follow("claim");
+    next("m1", &|it| it["next"] == "land");
+    clone.git("rm -q feature");
+    clone.commit("other", "");
+    follow("land");
+    let failed = next("m1", &|it| it["failed"].is_string());
+    assert!(
+        failed["waiting_since"].is_string()
+            && failed["failed"].to_string().contains("redlatch check log"),
+        "{failed:#}"
+    );
+    clone
+        .run("mission close m1")
+        .assert_exit(REFUSED, &["not_proven"]);
+    follow("claim");
+    clone.commit("feature", "");
+    follow("land");
+    follow("claim");
+    next("m1", &|it| it["next"] == "judge");
+    clone.json("agent", "mission give-up m1 --reason tired");
+    assert_eq!(clone.json("agent", "mission show m1")["state"], "failed");
+
+    let unconfirmed = format!("{brief}[[steps]]\nphase = 'readiness'\ncommand = 'ls'\n");
+    clone.json(
+        "agent",
+        &format!("mission new {}", organism.file("brief.toml", &unconfirmed)),
+    );
+    clone.json("agent", "mission claim m2 --commit HEAD");
+    runner.wait_for_metric("redlatch_runner_jobs_total{end=\"unreported\"} 1");
+    assert!(
+        runner
+            .process
+            .output()
+            .contains("no person has confirmed the command")
+    );
+    assert_eq!(clone.json("agent", "mission next m2")["next"], "verify");
+}
+
+/// Longer than a ballot of verifiers without a model.
+const THINKING_TIME: Duration = Duration::from_secs(25);
+
+/// A provider that approves everything. It reports each question, and answers all of them after one message.
+fn slow_provider() -> (String, mpsc::Receiver<()>, mpsc::Sender<()>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!(
+        "http://{}/v1/chat/completions",
+        listener.local_addr().expect("an address")
+    );
+    let ((asked, questions), (release, released)) = (mpsc::channel(), mpsc::channel());
+    thread::spawn(move || {
+        let mut streams: Vec<_> = listener
+            .incoming()
+            .take(2)
+            .map(|it| it.expect("a connection"))
+            .collect();
+        asked.send(()).expect("a receiver");
+        released.recv().expect("a sender");
+        let review =
+            json!({"findings": [], "summary": "harmless", "verdict": "approve"}).to_string();
+        let body = json!({"choices": [{"message": {"content": review}, "finish_reason": "stop"}]})
+            .to_string();
+        for stream in &mut streams {
+            write!(
+                stream,
+                "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}",
+                body.len()
+            )
+            .expect("sent");
+        }
+        // Closing a connection with unread bytes would reset it.
+        for mut stream in streams {
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
+        }
+    });
+    (url, questions, release)
+}
+
+#[test]
+fn a_ballot_waits_for_a_slow_model_and_does_not_delay_persons() {
+    let (mut organism, clone) = checked_organism("model", &[]);
+    let _runner = Runner::start(&organism, "runner", "runner");
+    let (url, questions, release) = slow_provider();
+    for name in ["v1", "v2"] {
+        organism.stop(name);
+        let url = format!("evaluate.model.url={url}");
+        organism.spawn_with(
+            name,
+            &[
+                "evaluate.evaluators=git,evidence,model",
+                "evaluate.model.model=slow",
+                &url,
+            ],
+        );
+        organism.wait_ready(name);
+    }
+    let commit = clone.commit("judged", "");
+    let mut landing = clone.landing("", "check test: passed");
+    questions
+        .recv_timeout(STEP_TIMEOUT)
+        .expect("two verifiers ask");
+
+    let other = Checkout {
+        folder: organism.path("work/main").into(),
+        organism: organism.organism_folder(),
+        subject: "agent".to_owned(),
+    };
+    other.commit("urgent", "");
+    let urgent = other.landing(
+        &format!(
+            "--ref urgent --waive test --repo {}",
+            organism.bare().display()
+        ),
+        "0 of 1 persons approve",
+    );
+    other.approve();
+    urgent.assert_exit(0, &[]);
+
+    assert!(
+        questions.recv_timeout(THINKING_TIME).is_err() && landing.0.ended().is_none(),
+        "{}",
+        landing.0.output()
+    );
+    release.send(()).expect("a receiver");
+    landing.assert_exit(0, &[]);
+    assert_eq!(clone.landed("main"), commit);
+}
