@@ -530,7 +530,7 @@ fn a_runner_verifies_a_mission_on_what_it_has_landed_last() {
 /// Longer than a ballot of verifiers without a model.
 const THINKING_TIME: Duration = Duration::from_secs(25);
 
-/// A provider that approves everything. It reports each question, and answers all of them after one message.
+/// A provider that approves everything. It reports the first question, and answers it after a message.
 fn slow_provider() -> (String, mpsc::Receiver<()>, mpsc::Sender<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!(
@@ -539,29 +539,21 @@ fn slow_provider() -> (String, mpsc::Receiver<()>, mpsc::Sender<()>) {
     );
     let ((asked, questions), (release, released)) = (mpsc::channel(), mpsc::channel());
     thread::spawn(move || {
-        let mut streams: Vec<_> = listener
-            .incoming()
-            .take(2)
-            .map(|it| it.expect("a connection"))
-            .collect();
+        let (mut stream, _) = listener.accept().expect("a connection");
         asked.send(()).expect("a receiver");
         released.recv().expect("a sender");
         let review =
             json!({"findings": [], "summary": "harmless", "verdict": "approve"}).to_string();
         let body = json!({"choices": [{"message": {"content": review}, "finish_reason": "stop"}]})
             .to_string();
-        for stream in &mut streams {
-            write!(
-                stream,
-                "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}",
-                body.len()
-            )
-            .expect("sent");
-        }
+        write!(
+            stream,
+            "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .expect("sent");
         // Closing a connection with unread bytes would reset it.
-        for mut stream in streams {
-            let _ = std::io::copy(&mut stream, &mut std::io::sink());
-        }
+        let _ = std::io::copy(&mut stream, &mut std::io::sink());
     });
     (url, questions, release)
 }
@@ -571,24 +563,26 @@ fn a_ballot_waits_for_a_slow_model_and_does_not_delay_persons() {
     let (mut organism, clone) = checked_organism("model", &[]);
     let _runner = Runner::start(&organism, "runner", "runner");
     let (url, questions, release) = slow_provider();
-    for name in ["v1", "v2"] {
+    let url = format!("evaluate.model.url={url}");
+    let slow = [
+        "evaluate.evaluators=git,evidence,model",
+        "evaluate.model.model=slow",
+        &url,
+    ];
+    // The second verifier rejects at once, so the slow one has the deciding vote.
+    for (name, settings) in [
+        ("v1", &slow[..]),
+        ("v2", &["evaluate.git.forbidden_paths=judged"]),
+    ] {
         organism.stop(name);
-        let url = format!("evaluate.model.url={url}");
-        organism.spawn_with(
-            name,
-            &[
-                "evaluate.evaluators=git,evidence,model",
-                "evaluate.model.model=slow",
-                &url,
-            ],
-        );
+        organism.spawn_with(name, settings);
         organism.wait_ready(name);
     }
     let commit = clone.commit("judged", "");
     let mut landing = clone.landing("", "check test: passed");
     questions
         .recv_timeout(STEP_TIMEOUT)
-        .expect("two verifiers ask");
+        .expect("the verifier asks");
 
     let other = Checkout {
         folder: organism.path("work/main").into(),

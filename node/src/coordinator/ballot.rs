@@ -297,7 +297,8 @@ impl<E: Engine> Ballot<E> {
             seal_by: SEAL_DEADLINE_MS + extra_ms,
             decide_by: BALLOT_DEADLINE_MS + extra_ms,
             share_ms: SHARE_DEADLINE_MS,
-            last_answer_wait_ms: FOURTH_VERIFIER_WAIT_MS,
+            // A slow evaluator may have the deciding vote.
+            last_answer_wait_ms: FOURTH_VERIFIER_WAIT_MS + extra_ms,
         };
         let started = Coordinator::begin(setup.terms, setup.frozen, keys, term, deadlines);
         let (mut coordinator, mut steps) = match started {
