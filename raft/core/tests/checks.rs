@@ -217,6 +217,33 @@ fn a_red_stops_requests_and_the_results_of_its_runner_but_no_report() {
 }
 
 #[test]
+fn a_red_on_a_runner_stops_a_prepared_landing() {
+    let mut world = World::with_check();
+    let proposal = world.checked(landing(&world, 1), |_| {});
+    let command = world.freeze_command(AGENT, "agent", &proposal);
+    let digest = world.freeze(command);
+    let transaction = world.prepare(digest);
+    world.latch(Outbox::new().red(&world, &RedScope::Subject(id("runner"))));
+    let commit = world.apply(RawCommand::Commit(transaction));
+    assert_eq!(commit.reply, Err(Refusal::RedLatched));
+}
+
+#[test]
+fn no_grant_replaces_the_key_of_a_listed_runner() {
+    let mut world = World::with_check();
+    let runner = ClientIdentityV1 {
+        actor_kind: ActorKind::Runner,
+        ..new_subject("runner", 99)
+    };
+    let rotation = ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(runner)));
+    let proposal = ProposalV1 {
+        applicable_grant_id: Some(world.grant("agent")),
+        ..world.change(rotation)
+    };
+    assert_eq!(frozen(&mut world, &proposal), Err(Refusal::WrongVariant));
+}
+
+#[test]
 fn only_persons_change_the_checks_and_each_must_be_valid() {
     let mut world = World::with_check();
     let twice = world.amendment(|it| it.checks.push(unit_check()));

@@ -32,8 +32,10 @@ pub(super) fn judge(
             ));
             continue;
         };
+        // The intent repeats the receipt that the journal has recorded. The evidence can contain others.
+        let is_declared = checked.is_redefined && intent.redefined_checks.contains(name);
         match check.first_defining(paths.iter().map(String::as_str)) {
-            Some(path) if !checked.is_redefined => report.against.push(format!(
+            Some(path) if !is_declared => report.against.push(format!(
                 "{path} defines check {name} and has changed, but the runner has signed that it has not"
             )),
             Some(path) => report.seen.push(format!("{path} defines check {name} and has changed")),

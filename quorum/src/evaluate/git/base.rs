@@ -4,6 +4,7 @@ use redlatch_types::records::SovereignActionIntentV1;
 
 use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine, walk};
+use crate::evaluate::Case;
 
 /// What a candidate adds, as text.
 pub(in crate::evaluate) struct Patch {
@@ -17,12 +18,11 @@ pub(in crate::evaluate) struct Patch {
 impl Quarantine {
     /// The commit at which a new branch leaves the branch that its intent names, or else the default branch. `None` if
     /// there is none, so that the whole tree counts as changed. The candidate must be fetched.
-    pub(super) async fn fork_point(
-        &self,
-        intent: &SovereignActionIntentV1,
-        new: &ObjectId,
-    ) -> Option<ObjectId> {
-        let named = intent.base_optional.as_ref();
+    ///
+    /// Without named checks the journal accepts any branch as a base, so the proposer's choice does not count.
+    pub(super) async fn fork_point(&self, case: &Case, new: &ObjectId) -> Option<ObjectId> {
+        let named = case.intent().base_optional.as_ref();
+        let named = named.filter(|_| !case.checks.is_empty());
         let reference = named.map_or("HEAD", |it| it.reference.as_str());
         let present = self.branch(new.format(), reference).await.ok()?;
         let head = named.map_or(Some(present), |it| ObjectId::new(&it.head.0))?;
@@ -71,7 +71,7 @@ impl Quarantine {
     /// A sentence that says what is missing.
     pub(in crate::evaluate) async fn patch(
         &self,
-        intent: &SovereignActionIntentV1,
+        case: &Case,
         landing: LandingRefs<'_>,
         old: Option<ObjectId>,
         bytes_max: u64,
@@ -80,7 +80,7 @@ impl Quarantine {
             let (new, mut objects) = (landing.candidate, self.candidate(landing).await?);
             let old = match old {
                 Some(old) => Some(old),
-                None => self.fork_point(intent, new).await,
+                None => self.fork_point(case, new).await,
             };
             let paths = walk::differing_paths(&mut objects, old.as_ref(), new).await?;
             self.keep(objects);

@@ -84,8 +84,15 @@ impl GitEvaluator {
         let mut objects = self.quarantine.candidate(landing).await.map_err(fault)?;
         let old = match old {
             Some(old) => Some(old),
-            None => self.quarantine.fork_point(case.intent(), &new).await,
+            None => self.quarantine.fork_point(case, &new).await,
         };
+        if land.old.0.is_empty() && old.as_ref() == Some(&new) {
+            self.quarantine.keep(objects);
+            return Ok(Report {
+                seen: vec![format!("commit {new} has landed on another branch")],
+                against: Vec::new(),
+            });
+        }
         let mut change = walk::change(&mut objects, old.as_ref(), &new, &self.rules.limits)
             .await
             .map_err(fault)?;

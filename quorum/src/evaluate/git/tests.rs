@@ -6,13 +6,15 @@ use std::process::Command;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use redlatch_types::records::{CheckedV1, GateFindingsV1, GateReceiptV1, GateVerdict, Text};
+use redlatch_types::records::{
+    BaseV1, CheckedV1, GateFindingsV1, GateReceiptV1, GateVerdict, Text,
+};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
 
 use super::*;
 use crate::evaluate::evidence::EvidenceConfig;
 use crate::evaluate::evidence::EvidenceEvaluator;
-use crate::evaluate::testing::{candidate, key, land_case, scope};
+use crate::evaluate::testing::{candidate, changed_case, key, land_case, scope};
 
 /// A bare repository with candidates, and a verifier's clones beside it.
 pub(in crate::evaluate) struct World {
@@ -695,6 +697,33 @@ async fn a_new_branch_is_compared_with_the_commit_at_which_it_left_the_default_b
         report.against.is_empty() && report.seen[0].contains("1 files changed"),
         "{report:?}"
     );
+
+    world.offer(&fork);
+    let unchanged = world.judge("", &fork).await.expect("looked");
+    assert_eq!(unchanged.against, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_named_base_counts_only_for_a_branch_with_checks() {
+    let world = World::new();
+    let base = world.commit(&[("ci/run", b"1")], &[]);
+    let new = world.commit(&[("ci/run", b"1"), ("a", b"1")], &[&base]);
+    world.git(&["update-ref", "refs/heads/scratch", &base], b"");
+    world.offer(&new);
+    let bytes = |id| hex::decode(id).expect("hex");
+    let mut case = changed_case(&[], &bytes(&new), vec![], |intent, _| {
+        intent.base_optional = Some(BaseV1 {
+            reference: Text::lossy("refs/heads/scratch"),
+            head: Bytes(bytes(&base)),
+        });
+    });
+    let evaluator = evaluator(world.quarantine(), Symlinks::Reject);
+    let unchecked = evaluator.evaluate(&case).await.expect("looked");
+    assert_eq!(unchecked.against, ["path ci/run is forbidden by ci/**"]);
+
+    case.checks = vec![(redlatch_kit::journal::unit_check(), BTreeSet::new())];
+    let checked = evaluator.evaluate(&case).await.expect("looked");
+    assert_eq!(checked.against, [""; 0]);
 }
 
 #[tokio::test]
@@ -702,20 +731,20 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
     let world = World::new();
     let old = world.commit(&[("Makefile", b"test"), ("a", b"1")], &[]);
     let check = redlatch_kit::journal::unit_check();
-    let judge = async |makefile: &[u8], runner: u8, named: u8| {
+    let judge = async |makefile: &[u8], runner: u8, is_redefined: bool| {
         let new = world.commit(&[("Makefile", makefile), ("a", b"2")], &[&old]);
         world.offer(&new);
         let bytes = |id| hex::decode(id).expect("hex");
         let checked = CheckedV1 {
             definition_digest: check.digest(),
             base_commit: Bytes(bytes(&old)),
-            is_redefined: false,
+            is_redefined,
             request_id: EventId(Digest::ZERO),
         };
         let file = receipt(&new, &key(runner), |it| it.check_optional = Some(checked));
         attach(&world, &file);
         let mut case = land_case(&bytes(&old), &bytes(&new), vec![Digest::of(&file)]);
-        case.checks = vec![(check.clone(), BTreeSet::from([key(named).public_key()]))];
+        case.checks = vec![(check.clone(), BTreeSet::from([key(7).public_key()]))];
         let config = EvidenceConfig {
             runner_keys: vec![key(8).public_key().to_string()],
             constitution_runners: true,
@@ -731,14 +760,14 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
             .against
             .join("; ")
     };
-    assert_eq!(judge(b"test", 7, 7).await, "");
+    assert_eq!(judge(b"test", 7, false).await, "");
+    // The journal can have recorded another receipt than the one that a verifier reads.
+    for is_redefined in [false, true] {
+        let against = judge(b"true", 7, is_redefined).await;
+        assert!(against.contains("the runner has signed that it has not"));
+    }
     assert!(
-        judge(b"true", 7, 7)
-            .await
-            .contains("the runner has signed that it has not")
-    );
-    assert!(
-        judge(b"test", 8, 7)
+        judge(b"test", 8, false)
             .await
             .contains("check unit has no passed receipt")
     );

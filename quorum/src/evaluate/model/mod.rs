@@ -55,7 +55,7 @@ impl ModelEvaluator {
         let limit = self.input_bytes_max;
         let patch = self
             .quarantine
-            .patch(intent, landing, ObjectId::new(&land.old.0), limit);
+            .patch(case, landing, ObjectId::new(&land.old.0), limit);
         let patch = patch.await?.ok_or_else(|| {
             format!("the diff and the messages have more than {limit} bytes, so the model cannot read them: land smaller changes")
         })?;

@@ -99,6 +99,13 @@ pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &Action
         .is_some_and(|it| it.admission_optional.is_some())
 }
 
+/// Whether the action sets the record of a subject that a check lists as its runner. Its key passes that check.
+pub(super) fn sets_listed_runner(governance: &Governance, payload: &ActionPayload) -> bool {
+    let mut checks = governance.constitution.checks.iter();
+    subject_of(governance, payload)
+        .is_some_and(|subject| checks.any(|it| it.runners.contains(&subject.subject_id)))
+}
+
 /// Whether every key and the grant are for the admitted subject, and the grant is a first one.
 pub(super) fn is_for_one_subject(admit: &AdmitPayload) -> bool {
     let id = &admit.subject.subject_id;

@@ -17,7 +17,7 @@ use redlatch_types::{GroundNumber, MissionId, Name, Refusal, SubjectId};
 
 use super::proof::check_stop_path;
 use super::{governance, require};
-use crate::authority::{Authority, Intent};
+use crate::authority::{Authority, Governance, Intent};
 use crate::mission::{check_intent_step, check_money};
 use crate::planted::Bug;
 use crate::rules_digests::RulesDigests;
@@ -72,6 +72,17 @@ impl<'a> Target<'a> {
         }
     }
 
+    /// Whether the scopes name a runner whose result a landing can rest on. Only a latch needs this
+    /// rule: its stop voids the intent, and a later intent cannot use that runner's results.
+    fn has_runner_among(&self, governance: &Governance, scopes: &[RedScope]) -> bool {
+        let Some(land) = self.intent().and_then(|it| it.payload.land()) else {
+            return false;
+        };
+        let checks = governance.constitution.checks_of(&land.resource);
+        let mut runners = checks.flat_map(|it| &it.runners);
+        runners.any(|it| scopes.contains(&RedScope::Subject(it.clone())))
+    }
+
     fn stopped_by(&self, scopes: &[RedScope]) -> bool {
         match self {
             Target::Intent(intent) => scopes.iter().any(|s| {
@@ -101,9 +112,10 @@ impl<'a> Target<'a> {
 /// in force.
 pub(crate) fn fence(state: &Authority, target: Target<'_>) -> Result<(), Refusal> {
     let governance = governance(state)?;
-    let latched = state
-        .pending_latches()
-        .any(|l| target.stopped_by(&l.receipt.mandate.scopes));
+    let latched = state.pending_latches().any(|latch| {
+        let scopes = &latch.receipt.mandate.scopes;
+        target.stopped_by(scopes) || target.has_runner_among(governance, scopes)
+    });
     require(!latched, Refusal::RedLatched, Bug::LatchUnseen)?;
     let frozen = match &target {
         Target::Reset(_, reset) => !names_every_ground(state.grounds.values(), reset),

@@ -91,6 +91,7 @@ fn with_authority(
         (None, Some(_))
             if !payload.needs_persons()
                 && !governance.constitution.gets_other_checks_by(payload)
+                && !bundled::sets_listed_runner(governance, payload)
                 && !bundled::rotates_admitted_subject(governance, payload) =>
         {
             Ok(classified)
