@@ -272,6 +272,7 @@ mod tests {
         let report = r#"{
             "intent": "", "state": "undecided", "summary": "", "action": "land", "resource": "", "change": "",
             "proposer": "agent", "executor": null, "missing": [], "next": null, "leaves": [], "earlier": [],
+            "checks": [],
             "decision": {
                 "decided_by": "HUMAN", "proven": false, "sentinel": { "verdict": null, "reason": "" }, "votes": [],
                 "signers": [], "approvers": [], "clauses": [], "refusal": null, "notes": []

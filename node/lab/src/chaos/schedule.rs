@@ -211,7 +211,7 @@ mod tests {
         let repeated = all.len() - 1;
         let kinds: BTreeSet<Kind> = drawn(1, repeated).iter().map(|it| it.kind).collect();
         assert_eq!(kinds.len(), repeated);
-        let faults: BTreeSet<Fault> = drawn(1, 6 * all.len()).into_iter().collect();
+        let faults: BTreeSet<Fault> = drawn(1, 7 * all.len()).into_iter().collect();
         assert_eq!(
             faults.len(),
             all.iter().map(|it| it.targets().len()).sum::<usize>()
