@@ -23,7 +23,7 @@ const LEASE: Duration = Duration::from_secs(10);
 pub(crate) struct OpenJob {
     id: Digest,
     kind: Kind,
-    /// For whom the job is.
+    /// The subject that waits for the job.
     subject: SubjectId,
     /// State time of the request.
     since: u64,
