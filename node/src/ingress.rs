@@ -45,7 +45,11 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::AnswerMission,
             CommandKind::RequestCheck,
         ],
-        Role::Gate => &[CommandKind::ClaimEffect, CommandKind::ReportOutcome],
+        Role::Gate => &[
+            CommandKind::ClaimEffect,
+            CommandKind::ReportOutcome,
+            CommandKind::ReportGate,
+        ],
         Role::Verifier => &[CommandKind::ActivateQuorumKey, CommandKind::CountBoot],
         Role::Sentinel => &[CommandKind::LatchRed, CommandKind::AcknowledgeOutbox],
         Role::Actuator => &[

@@ -210,6 +210,16 @@ impl<E: Engine> Authority for AuthorityService<E> {
         Ok(Response::new(answer))
     }
 
+    async fn gate_work(
+        &self,
+        request: Request<v1::GateWorkRequest>,
+    ) -> Result<Response<v1::GateWorkResponse>, Status> {
+        self.caller(&request, Access::Finishing)?;
+        Ok(Response::new(
+            read::gate_work(&self.0, request.get_ref()).await?,
+        ))
+    }
+
     async fn feature(
         &self,
         request: Request<v1::FeatureRequest>,

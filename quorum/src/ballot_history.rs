@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use redlatch_ballot::FrozenIntent;
 use redlatch_service::store::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_types::records::{
-    ActorKind, AutonomyGrantV1, CheckV1, ClientIdentityV1, RepositoryV1, VoteVerdict,
+    ActorKind, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, RepositoryV1, VoteVerdict,
 };
 use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, Name, PublicKey, SubjectId};
 
@@ -117,6 +117,7 @@ fn read_case<S: Store>(
             admitted_runners: runners.transpose()?.unwrap_or_default(),
             ended_keys: ended_keys(view)?,
             checks: Vec::new(),
+            allows_submodules: false,
             past: count_history(view, &frozen, known)?,
             frozen,
             nonce,
@@ -124,21 +125,23 @@ fn read_case<S: Store>(
     })
 }
 
-/// Adds those of the constitution's checks to a case that its landing needs.
+/// Adds to a case what the constitution says about its landing.
 ///
 /// # Errors
 /// [`StorageError`].
-pub(crate) fn with_checks<S: Store>(
+pub(crate) fn with_rules<S: Store>(
     store: &S,
     mut case: Case,
-    checks: &[CheckV1],
+    constitution: Option<&ConstitutionV1>,
 ) -> Result<Case, StorageError> {
     let frozen = Arc::clone(&case.frozen);
-    let land = frozen.intent().payload.land();
-    for check in checks
-        .iter()
-        .filter(|it| land.is_some_and(|land| it.covers(&land.resource)))
-    {
+    let Some((land, constitution)) = frozen.intent().payload.land().zip(constitution) else {
+        return Ok(case);
+    };
+    case.allows_submodules = constitution
+        .protection_of(&land.resource.repository)
+        .allows_submodules;
+    for check in constitution.checks_of(&land.resource) {
         let mut keys = BTreeSet::new();
         for name in &check.runners {
             let subject = |view: &dyn Reader| {

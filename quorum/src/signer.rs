@@ -35,7 +35,7 @@ use redlatch_service::failpoint;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::store::Store;
 use redlatch_service::stored_state::StoredState;
-use redlatch_types::records::{CheckV1, FindingsV1, SealSheetV1};
+use redlatch_types::records::{ConstitutionV1, FindingsV1, SealSheetV1};
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, VerifierId};
 use tokio::sync::Mutex;
 
@@ -90,8 +90,8 @@ struct SignerState {
     rng: ChaCha20Rng,
     /// The public key package of the share in force.
     public: Option<PublicKeyPackageV1>,
-    /// The checks of the constitution in force.
-    checks: Arc<[CheckV1]>,
+    /// The constitution in force.
+    constitution: Option<Arc<ConstitutionV1>>,
 }
 
 /// Votes and signs for this verifier.
@@ -147,7 +147,7 @@ impl<S: Store> Signer<S> {
             verifier: parts.verifier,
             rng: parts.rng,
             public: None,
-            checks: Arc::default(),
+            constitution: None,
         };
         Signer {
             writer: BallotWriter::new(parts.store.clone(), parts.vault),
@@ -189,7 +189,7 @@ impl<S: Store> Signer<S> {
             state.public = share.as_ref().map(|it| it.public().clone());
             self.metrics
                 .set_key_epoch(terms.quorum_key().map(|key| key.epoch));
-            state.checks = trust.in_force().constitution.checks.as_slice().into();
+            state.constitution = Some(Arc::new(trust.in_force().constitution.clone()));
             state.verifier.adopt(terms, share);
             let epoch = trust.in_force().autonomy_epoch;
             state.verifier.observe_epoch(epoch);
@@ -421,10 +421,10 @@ impl<S: Store> Signer<S> {
     ) -> Result<Arc<Case>, VoteError> {
         let (store, frozen) = (self.store.clone(), Arc::clone(frozen));
         let active_evaluations = Arc::clone(&self.active_evaluations);
-        let checks = Arc::clone(&self.state.lock().await?.checks);
+        let constitution = self.state.lock().await?.constitution.clone();
         let case = world::blocking(move || {
             let case = ballot_history::case(&store, &active_evaluations, frozen, nonce)?;
-            ballot_history::with_checks(&store, case, &checks)
+            ballot_history::with_rules(&store, case, constitution.as_deref())
         })
         .await;
         case.map(Arc::new).map_err(|error| self.failed(&error))

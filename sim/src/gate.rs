@@ -6,12 +6,14 @@
 //!               └─ retried later, if the answer was unclear       rounds: claims left by killed pushes, rollbacks
 //! ```
 //!
-//! [`Refs`] takes the place of git. This file records what the gate allows and which refs move.
+//! [`Refs`] takes the place of git. If it is on a forge, two relays run in place of the hooks.
+//! This file records what the gate allows and which refs move.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_gate::relay::relay;
 use redlatch_gate::rules::binding::{GateIdentity, Move};
 use redlatch_gate::state::{GateState, PusherId};
 use redlatch_gate::{
@@ -26,6 +28,7 @@ use redlatch_service::store::{SimDisk, SimStore, StoreError};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{IntentDigest, Refusal};
 
+use crate::forge::SimForge;
 use crate::history::AllowedPush;
 use crate::organism::{GATE, REPOSITORY};
 use crate::parties::{HOLD_LINE, nodes};
@@ -102,6 +105,12 @@ pub(crate) async fn run(host: GateHost, disk: SimDisk) -> Result<(), String> {
         disk,
         finished_landings: Mutex::default(),
     });
+    if running.stage().refs.are_on_a_forge() {
+        // A second relay, which has lost its disk at each start.
+        let second = Arc::clone(&running);
+        world::spawn(async move { second.run_relay(&SimDisk::new(), "second relay").await });
+        running.run_relay(&running.disk, "relay").await;
+    }
     for client in 0..CLIENTS {
         let clients = Arc::clone(&running);
         let mut rng = running.rng(&format!("client {client}"));
@@ -249,6 +258,32 @@ impl Running {
             stage.note(Who::Party(GATE), format_args!("not reported yet: {error}"));
         }
         Ok(())
+    }
+
+    /// Runs a relay until its host is killed.
+    async fn run_relay(&self, disk: &SimDisk, name: &str) {
+        let (forge, mut rng) = (
+            SimForge::new(self.stage(), self.host.actuator().is_some()),
+            self.rng(name),
+        );
+        loop {
+            world::sleep(Duration::from_millis(rng.below(ROUND_MS))).await;
+            let round = async {
+                let mut gate = self.gate()?;
+                gate.catch_up().await?;
+                let survey = gate.survey(|| Ok(forge.deliver().all())).await?;
+                assert_eq!(survey.moved, [], "only the relays move refs");
+                gate.report_survey(&survey, |it| it.is_relay = true).await?;
+                let state = GateState::hold(|| disk.open(), gate.bounds().deadline).await?;
+                relay(&mut gate, &forge, &state).await
+            };
+            match round.await {
+                Ok(left) => self.remote().record_pending_work(left),
+                Err(error) => self
+                    .stage()
+                    .note(Who::Party(GATE), format_args!("{name}: {error}")),
+            }
+        }
     }
 
     /// Runs the service beside the repository.

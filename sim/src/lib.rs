@@ -47,6 +47,8 @@ pub mod trace;
 #[cfg(madsim)]
 pub mod disk;
 #[cfg(madsim)]
+mod forge;
+#[cfg(madsim)]
 pub mod forged_data;
 #[cfg(madsim)]
 mod gate;

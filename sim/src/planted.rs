@@ -132,6 +132,8 @@ planted! {
         "gate_under_stops" => "gates_obey_holds";
     Gate(Gate::PushThoughtGone) "push-thought-gone": "a gate treats a push as ended although it can still move its ref",
         "gate_under_stops" => "outcomes_are_true";
+    Gate(Gate::FenceStays) "fence-stays": "a relay gives up a push and does not move the fence",
+        "late_pushes" => "outcomes_are_true";
 
     Journal(Journal::SubjectUnfenced) "subject-unfenced": "a RED on a subject stops nothing",
         "calm" => "nothing_positive_after_latch";

@@ -18,6 +18,7 @@ use redlatch_gate::{GateError, PendingWork, Refused, Repository};
 use redlatch_types::IntentDigest;
 use redlatch_types::records::{RollbackOrderV1, Text};
 
+use crate::forge::ForgeState;
 use crate::history::RefMove;
 use crate::organism::GATE;
 use crate::process::Stage;
@@ -39,6 +40,8 @@ struct RefsState {
     running_pushes: BTreeSet<u64>,
     /// What the gate had left to do after its last full check, with the time of that check in microseconds.
     pending_work: Option<(u64, PendingWork)>,
+    /// `None` unless the repository is on a forge.
+    forge: Option<ForgeState>,
 }
 
 impl Refs {
@@ -48,6 +51,15 @@ impl Refs {
         pending_work.is_some_and(|(at_us, pending_work)| {
             at_us > since_us && pending_work == PendingWork::default()
         })
+    }
+
+    /// Puts the repository on a forge, unless it is there, and reads or changes that forge.
+    pub(crate) fn with_forge<T>(&self, change: impl FnOnce(&mut ForgeState) -> T) -> T {
+        change(self.lock().forge.get_or_insert_default())
+    }
+
+    pub(crate) fn are_on_a_forge(&self) -> bool {
+        self.lock().forge.is_some()
     }
 
     fn lock(&self) -> MutexGuard<'_, RefsState> {
@@ -71,6 +83,17 @@ impl Remote {
         inner.running_pushes.clear();
         drop(inner);
         self.0.history().gate.is_present = true;
+    }
+
+    /// The value of each ref.
+    pub(crate) fn all(&self) -> BTreeMap<String, Vec<u8>> {
+        self.0
+            .refs
+            .lock()
+            .heads
+            .iter()
+            .map(|(name, head)| (name.to_string(), head.clone()))
+            .collect()
     }
 
     /// Begins a push.
@@ -103,7 +126,7 @@ impl Remote {
         self.0.refs.lock().pending_work = Some((self.0.now_us(), pending_work));
     }
 
-    fn move_ref(&self, wanted: &Move, intent: IntentDigest, is_rollback: bool) -> bool {
+    pub(crate) fn move_ref(&self, wanted: &Move, intent: IntentDigest, is_rollback: bool) -> bool {
         let mut inner = self.0.refs.lock();
         let head = inner.heads.entry(wanted.reference.clone()).or_default();
         if *head != wanted.old.0 {

@@ -320,6 +320,7 @@ impl Signer {
             asks_persons_optional: None,
             base_optional: None,
             waived_checks: Vec::new(),
+            pull_request_optional: None,
         };
         let payload = Bytes(proposal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);

@@ -139,8 +139,9 @@ fn unit_mismatches(
     }
     let config = words.iter().position(|it| *it == "--config");
     let config = config.and_then(|at| words.get(at + 1)?.strip_prefix("/etc/redlatch/"));
-    // Each instance of a template has a folder of its own, and all use the same sample.
+    // Each instance of a template, and each gate of a relay, has a folder of its own, and all use the same sample.
     let config = config.map(|it| it.trim_start_matches("gate-%i/").to_owned());
+    let config = config.or(words.contains(&"relay").then(|| "gate.toml".to_owned()));
     let Some(sample) = config.as_ref().and_then(|it| samples.get(it)) else {
         let config = config.unwrap_or_else(|| "below /etc/redlatch".to_owned());
         report(format!(

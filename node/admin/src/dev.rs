@@ -96,6 +96,16 @@ const PROCESS_KINDS: [ProcessKind; 5] = [
     },
 ];
 
+/// The file beside `gate.toml` that names a forge.
+const FORGE_FILE: &str = "forge.toml";
+/// The relay of a gate with a forge. It starts last. Nothing waits for it, because a drift keeps it from being ready.
+const RELAY: ProcessKind = ProcessKind {
+    role: "relay",
+    place: "clients",
+    file: FORGE_FILE,
+    binary: "redlatch",
+};
+
 /// A started process.
 pub struct Process {
     /// Its name, such as n1.
@@ -117,7 +127,12 @@ pub struct Process {
 
 impl Process {
     fn start(kind: &ProcessKind, name: &str, file: &Path, folder: &Path) -> Result<Self, Failure> {
-        let config: serde_json::Value = config::load(&Sources::none().file(file))?;
+        let own = if kind.file == FORGE_FILE {
+            file.with_file_name("gate.toml")
+        } else {
+            file.to_owned()
+        };
+        let config: serde_json::Value = config::load(&Sources::none().file(own))?;
         let binary = binary(kind.binary)?;
         let is_admitted = config["tls"]["roster"]
             .as_str()
@@ -201,7 +216,10 @@ fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<
     let mut command = Command::new(binary);
     // Start in the folder of the file, so that relative paths in it mean the same files everywhere.
     command.current_dir(file.parent().unwrap_or(folder));
-    command.arg("--config").arg(&file);
+    match file.ends_with(FORGE_FILE) {
+        true => command.args(["--config", "gate.toml", "gate", "relay"]),
+        false => command.arg("--config").arg(&file),
+    };
     Child::start(name, command, folder)
 }
 
@@ -228,18 +246,17 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     };
     let ready = Duration::from_secs(arguments.ready_within);
     // `false` if the user stops the command before all processes are ready.
+    let starting = async {
+        supervise_until_ready(&mut processes, folder, operator, ready).await?;
+        check_builds(operator, &binary).await?;
+        arguments.project.connect(folder).await?;
+        processes.extend(start_kinds(folder, &[RELAY])?);
+        print_running(folder, &processes, common.output).map(|_| true)
+    };
     let is_running = tokio::select! {
         biased;
         () = stopped() => Ok(false),
-        ready = supervise_until_ready(&mut processes, folder, operator, ready) => ready.map(|()| true),
-    };
-    let is_running = match is_running {
-        Ok(true) => check_builds(operator, &binary).await.map(|()| true),
-        other => other,
-    };
-    let is_running = match is_running {
-        Ok(true) => print_running(folder, &processes, common.output).map(|_| true),
-        other => other,
+        is_running = starting => is_running,
     };
     let mut all_ended = false;
     if let Ok(true) = is_running {
@@ -337,7 +354,10 @@ fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
     let address = |(key, value): (&String, &serde_json::Value)| {
         Some((key.clone(), value.as_str()?.parse().ok()?))
     };
-    section.filter_map(address).collect()
+    let of_gate = config
+        .as_object()
+        .and_then(|it| it.get_key_value("diagnostics"));
+    section.chain(of_gate).filter_map(address).collect()
 }
 
 /// Waits until every process is ready. Verifiers, sentinel and actuator end when they learn of an act of the root, so

@@ -23,6 +23,9 @@ pub(crate) struct Land {
     /// The commit to land: an id, a branch, or any other name that git resolves in --source.
     #[arg(long, value_name = "COMMIT", default_value = "HEAD")]
     commit: String,
+    /// Land this pull request of the forge: its head, or a merge commit on the branch.
+    #[arg(long = "pr", value_name = "NUMBER", conflicts_with_all = ["commit", "rebase"])]
+    pull_request: Option<u64>,
     /// Local repository that contains the commit.
     #[arg(long, value_name = "PATH", default_value = ".")]
     source: PathBuf,
@@ -65,6 +68,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         repository: arguments.repository,
         reference: arguments.reference.unwrap_or_default(),
         commit: arguments.commit,
+        pull_request: arguments.pull_request,
         source: arguments.source,
         evidence: arguments.evidence,
         executor: arguments.executor,

@@ -46,6 +46,20 @@ enum Kind {
     },
     /// Require a check of every landing, or change or remove one.
     Check(NamedCheck),
+    /// Decide which refs of a repository are protected. All others can be pushed, rewritten and deleted freely.
+    Protect {
+        /// Beginnings of names, such as main, release/ or refs/tags/v. Default: all branches and tags.
+        #[arg(value_name = "PREFIX")]
+        refs: Vec<String>,
+        /// The repository. Not needed if the organism has only one.
+        #[arg(long, value_name = "NAME")]
+        repository: Option<Name>,
+        /// Allow submodule entries in landings. No verifier sees their content.
+        #[arg(long)]
+        submodules: bool,
+    },
+    /// Accept the present head of a ref that has moved without its gate. Run it in a clone.
+    Adopt(Adopt),
     /// Reopen what a stop or an act of the root has frozen.
     Reset {
         /// What went wrong, and how it was repaired.
@@ -306,6 +320,16 @@ impl Propose {
             Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key, file),
             Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key),
             Kind::Check(it) => Change::Check(it.into()),
+            Kind::Protect {
+                refs,
+                repository,
+                submodules,
+            } => Change::Protect(propose::Protection {
+                repository: repository.map(|it| it.to_string()).unwrap_or_default(),
+                refs,
+                submodules,
+            }),
+            Kind::Adopt(it) => Change::Adopt(it.into()),
             Kind::Constitution { file } => Change::Constitution(file),
             Kind::Reset { cause, grounds } => Change::Reset { cause, grounds },
             Kind::Resolve {
@@ -401,6 +425,17 @@ struct NamedCheck {
     paths: Vec<String>,
 }
 
+impl From<Adopt> for propose::Adoption {
+    fn from(it: Adopt) -> propose::Adoption {
+        propose::Adoption {
+            reference: it.reference.unwrap_or_default(),
+            repository: it.repository,
+            repo: it.repo.unwrap_or_default(),
+            source: PathBuf::from("."),
+        }
+    }
+}
+
 impl From<NamedCheck> for Check {
     fn from(it: NamedCheck) -> Check {
         Check {
@@ -413,6 +448,20 @@ impl From<NamedCheck> for Check {
             paths: it.paths,
         }
     }
+}
+
+/// A ref that has moved without its gate.
+#[derive(Args)]
+struct Adopt {
+    /// The ref. Default: the default branch.
+    #[arg(value_name = "REF")]
+    reference: Option<String>,
+    /// The repository's name in grants. Not needed if the clone tells it.
+    #[arg(long, value_name = "NAME")]
+    repository: Option<Name>,
+    /// Path or URL of the gated repository. Default: the one in the configuration, or else the clone's remote.
+    #[arg(long, value_name = "URL_OR_PATH")]
+    repo: Option<String>,
 }
 
 #[cfg(test)]

@@ -69,6 +69,16 @@ fn text(report: &Status) -> String {
     text.push_str(&nodes_table(&report.nodes));
     text.push('\n');
     text.push_str(&pins_text(&report.parties));
+    for drift in &report.drifts {
+        let (name, what) = (&drift.repository, escape::line(&drift.text));
+        text.push_str(&match drift.kind.as_str() {
+            "moved" => format!(
+                "DRIFT in {name}: {what}; to accept that, run redlatch propose adopt in a clone\n"
+            ),
+            "weakened" => format!("DRIFT in {name}: {what}; run redlatch gate connect again\n"),
+            _ => format!("{name}: {what}\n"),
+        });
+    }
     for name in &report.unchecked_repositories {
         text.push_str(&format!("{name} has no named check, so any command counts there: see redlatch propose check --help\n"));
     }

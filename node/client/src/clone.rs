@@ -100,13 +100,17 @@ pub(crate) fn url(git: &Git, address: &str) -> String {
     expanded.unwrap_or_else(|_| address.to_owned())
 }
 
-/// The branch that the current one follows, or else the default branch of the repository.
+/// The protected branch that the current one follows, or else the default branch of the repository.
 ///
 /// # Errors
 /// [`Failure`] if the repository cannot be read, or has no default branch.
-pub(crate) fn branch(git: &Git, address: &str) -> Result<String, Failure> {
+pub(crate) fn branch(
+    git: &Git,
+    address: &str,
+    is_target: impl Fn(&str) -> bool,
+) -> Result<String, Failure> {
     let arguments = ["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
-    let followed = upstream(git, "remoteref");
+    let followed = upstream(git, "remoteref").filter(|it| is_target(it));
     let listed = git
         .for_remote()
         .line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;

@@ -108,6 +108,21 @@ fn end_or_effect(event: &Event) -> EventView {
             runner: runner.to_string(),
             verdict: receipt.verdict_and_findings.verdict.to_string(),
         },
+        Event::GateReported(it, _) => EventView::GateReported {
+            repository: it.repository.to_string(),
+            is_relay: it.is_relay,
+            moved: it
+                .moved
+                .iter()
+                .map(|it| it.resource.reference.to_string())
+                .collect(),
+            weakness: it.weakness.to_string(),
+            unknown: it.unknown.to_string(),
+        },
+        Event::HeadAdopted(it) => EventView::HeadAdopted {
+            resource: format!("{} {}", it.resource.repository, it.resource.reference),
+            head: hex::encode(&it.new.0),
+        },
         Event::EffectClaimed(id, marker, key, _) => EventView::EffectClaimed {
             transaction: id.to_string(),
             marker: marker.0.into(),

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use futures::future::try_join;
 use redlatch_gate::GateError;
+use redlatch_gate::survey::Refs;
 use redlatch_link::exit::{ExitCode, ProcessError};
 use redlatch_link::world;
 use sha1_checked::Sha1;
@@ -153,7 +154,7 @@ impl ObjectId {
     }
 
     /// The id with these bytes, and its format.
-    pub(crate) fn of_bytes(bytes: &[u8]) -> Option<(ObjectId, ObjectFormat)> {
+    pub fn of_bytes(bytes: &[u8]) -> Option<(ObjectId, ObjectFormat)> {
         let parse = |format| Some((ObjectId::parse(&hex::encode(bytes), format)?, format));
         parse(ObjectFormat::Sha1).or_else(|| parse(ObjectFormat::Sha256))
     }
@@ -183,6 +184,7 @@ pub struct Git {
     environment: Vec<(OsString, OsString)>,
     passed_variables: &'static [&'static str],
     is_remote: bool,
+    time_limit: Option<Duration>,
 }
 
 /// How much of git's messages a limited call reads, in bytes.
@@ -220,6 +222,7 @@ impl Git {
             // The repository's configuration may name files in the home folder.
             passed_variables: &["PATH", "HOME"],
             is_remote: false,
+            time_limit: None,
         }
     }
 
@@ -243,6 +246,15 @@ impl Git {
         }
     }
 
+    /// Kills each call with its helper processes after this time. Needs the program `timeout`.
+    #[must_use]
+    pub fn within(self, limit: Duration) -> Git {
+        Git {
+            time_limit: Some(limit),
+            ..self
+        }
+    }
+
     /// The folder in which git runs.
     pub(crate) fn folder(&self) -> &Path {
         &self.folder
@@ -255,7 +267,14 @@ impl Git {
     }
 
     fn command<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Command {
-        let mut command = Command::new("git");
+        let mut command = Command::new(if self.time_limit.is_some() {
+            "timeout"
+        } else {
+            "git"
+        });
+        if let Some(limit) = self.time_limit {
+            command.args(["-s", "KILL", &limit.as_secs_f64().to_string(), "git"]);
+        }
         command.env_clear().current_dir(&self.folder);
         let mut settings = SETTINGS.to_vec();
         if self.is_remote {
@@ -372,11 +391,7 @@ impl Git {
     ///
     /// # Errors
     /// [`GitError`].
-    pub(crate) fn run_with_input(
-        &self,
-        arguments: &[&str],
-        input: &[u8],
-    ) -> Result<Vec<u8>, GitError> {
+    pub fn run_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, GitError> {
         // A pipe would block while git waits for its output to be read.
         let file = tempfile::tempfile().and_then(|mut file| {
             file.write_all(input)?;
@@ -394,6 +409,12 @@ impl Git {
     /// Converts the output of a failed call into an error.
     fn failure<S: AsRef<OsStr>>(&self, arguments: &[S], output: &Output) -> GitError {
         let stderr = String::from_utf8_lossy(&output.stderr);
+        if let Some(limit) = self.time_limit.filter(|_| output.status.code().is_none()) {
+            return GitError::TimeLimit {
+                command: subcommand(arguments),
+                seconds: limit.as_secs(),
+            };
+        }
         let reason = reason(&stderr);
         if let Some(obstacle) = obstacle(&stderr).filter(|_| self.is_remote) {
             return GitError::Unreached { obstacle, reason };
@@ -509,6 +530,14 @@ impl Git {
         let is_partial = promisors.is_ok_and(|it| !it.stdout.is_empty());
         is_partial.then_some("git fetch --refetch --no-filter")
     }
+}
+
+/// Reads lines of an object id, a tab and the name of a ref, as `ls-remote` prints them.
+pub fn listed_refs(listed: &[u8]) -> Refs {
+    let text = String::from_utf8_lossy(listed);
+    let refs = text.lines().filter_map(|line| line.split_once('\t'));
+    refs.filter_map(|(id, name)| Some((name.to_owned(), hex::decode(id).ok()?)))
+        .collect()
 }
 
 /// The full name of a ref that a user typed: `main` and `heads/main` mean `refs/heads/main`. A name below `refs/` and an

@@ -48,6 +48,8 @@ pub struct InForce {
     pub committed_today: BTreeMap<GrantId, u64>,
     /// The repositories that persons have added.
     pub repositories: Vec<RepositoryV1>,
+    /// The repositories whose gates are relays.
+    pub relayed: BTreeSet<String>,
 }
 
 impl InForce {
@@ -73,6 +75,7 @@ impl InForce {
             Ok(InForce {
                 committed_today: used_today.collect::<Result<_, NotCanonical>>()?,
                 repositories: decode_all(&answer.repositories)?,
+                relayed: answer.relayed_repositories.iter().cloned().collect(),
                 kernel: SafetyKernelV1::from_canonical(&answer.kernel)?,
                 constitution: ConstitutionV1::from_canonical(&answer.constitution)?,
                 roster: RosterV1::from_canonical(&answer.roster)?,
@@ -118,6 +121,7 @@ impl InForce {
             outbox_root: None,
             committed_today: BTreeMap::new(),
             repositories: Vec::new(),
+            relayed: BTreeSet::new(),
         })
     }
 
@@ -209,6 +213,20 @@ impl InForce {
             .iter()
             .filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
         Vec::from_iter(BTreeSet::from_iter(gates.flat_map(|it| &it.scopes)))
+    }
+
+    /// The gated repository with this name, or the only one if the name is empty.
+    pub(crate) fn named_repository(&self, name: &str) -> Result<String, Failure> {
+        let mut gated = self.gated_repositories();
+        gated.retain(|it| name.is_empty() || it.as_str() == name);
+        match gated[..] {
+            [only] => Ok(only.to_string()),
+            _ => Err(Failure::new(
+                ExitCode::Usage,
+                "name a repository that has a gate with --repository",
+            )
+            .hint("redlatch governance lists the gates")),
+        }
     }
 
     /// The only active gate of a realm.

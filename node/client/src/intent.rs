@@ -15,8 +15,8 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::Submitted;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, Ingress, LandPayload,
-    ProposalV1, RollbackPlan, Text, WithdrawalV1,
+    ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, Ingress, LandPayload, ProposalV1,
+    RollbackPlan, Text, WithdrawalV1,
 };
 use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
 
@@ -233,9 +233,10 @@ pub fn proposal(
         (true, None) => Some(in_force.only_gate(&realm)?),
         (_, named) => named,
     };
-    let rollback = match class {
-        ActionClass::Land => RollbackPlan::MoveRefBack,
-        _ => RollbackPlan::FreezeRef,
+    let rollback = match payload.land().filter(|it| !it.resource.is_tag()) {
+        Some(_) if in_force.relayed.contains(realm.as_str()) => RollbackPlan::Revert,
+        Some(_) => RollbackPlan::MoveRefBack,
+        None => RollbackPlan::FreezeRef,
     };
     Ok(ProposalV1 {
         audience: realm,
@@ -256,6 +257,7 @@ pub fn proposal(
         asks_persons_optional: None,
         base_optional: None,
         waived_checks: Vec::new(),
+        pull_request_optional: None,
     })
 }
 

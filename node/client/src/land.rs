@@ -16,7 +16,8 @@ mod decision;
 mod evidence;
 mod gate_claim;
 mod lfs;
-mod rebase;
+pub(crate) mod rebase;
+mod relayed;
 mod resume;
 
 use std::collections::BTreeSet;
@@ -27,7 +28,7 @@ use checks::Checked;
 use redlatch_gate::push::EVIDENCE;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
-use redlatch_types::records::{GitRef, LandPayload, OutcomeKind};
+use redlatch_types::records::{GitRef, LandPayload, OutcomeKind, PullRequestV1};
 use redlatch_types::{
     Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId,
 };
@@ -92,6 +93,8 @@ pub struct Land {
     pub rebase: bool,
     /// Named checks without which persons are to decide.
     pub waive: Vec<Name>,
+    /// Land this pull request of the forge in place of `commit`: its head, or a merge commit on the branch.
+    pub pull_request: Option<u64>,
 }
 
 impl Land {
@@ -113,6 +116,7 @@ impl Land {
             ask: false,
             rebase: false,
             waive: Vec::new(),
+            pull_request: None,
         }
     }
 }
@@ -139,6 +143,7 @@ struct Plan<'a> {
     ask: bool,
     /// The waived checks, ascending.
     waived: Vec<Name>,
+    pull_request: Option<PullRequestV1>,
 }
 
 /// Where a landing starts.
@@ -173,10 +178,13 @@ async fn land(
         let started = Monotonic::now();
         let (signer, in_force) = client.signer().await?;
         let circumstances = Circumstances::of(&client, &in_force).await?;
-        complete(&mut arguments, &client, &signer, &in_force)?;
+        let pull_request = complete(&mut arguments, &client, &signer, &in_force)?;
         let mut is_new = true;
         let attempted = async {
-            let plan = plan(&arguments, &client, &signer, &in_force).await?;
+            let plan = Plan {
+                pull_request,
+                ..plan(&arguments, &client, &signer, &in_force).await?
+            };
             is_new = matches!(plan.start, Start::Freeze(..));
             attempt(&client, &signer, &in_force, plan).await
         };
@@ -189,7 +197,8 @@ async fn land(
         let wait = arguments
             .wait
             .map(|it| it.saturating_sub(started.elapsed()));
-        let has_lost = arguments.rebase && races < RACES_MAX && branch::has_lost_a_race(&failure);
+        let may_follow = arguments.rebase || arguments.pull_request.is_some();
+        let has_lost = may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure);
         if !is_new || wait == Some(Duration::ZERO) {
             return Err(failure);
         } else if has_lost {
@@ -210,13 +219,13 @@ async fn land(
 }
 
 /// Fills in what the clone says, and rebases the commit if that is asked for. A name such as HEAD becomes an id, because
-/// it may mean another commit later.
+/// it may mean another commit later. Returns the pull request, if the landing is for one.
 fn complete(
     arguments: &mut Land,
     client: &Client,
     signer: &Signer,
     in_force: &InForce,
-) -> Result<(), Failure> {
+) -> Result<Option<PullRequestV1>, Failure> {
     let git = Git::in_folder(&arguments.source);
     let format = git.format().map_err(no_source)?;
     let mut commit = git.resolve(&arguments.commit, format)?;
@@ -228,7 +237,20 @@ fn complete(
         &arguments.repo,
     )?;
     if arguments.reference.is_empty() {
-        arguments.reference = clone::branch(&git, &remote.address)?;
+        let protection = in_force.constitution.protection_of(&remote.name);
+        let is_target = |it: &str| arguments.pull_request.is_none() && protection.covers(it);
+        arguments.reference = clone::branch(&git, &remote.address, is_target)?;
+    }
+    let mut pull_request = None;
+    if let Some(number) = arguments.pull_request {
+        let (request, candidate) = relayed::candidate(
+            &git,
+            &remote,
+            in_force,
+            number,
+            &branch::name(&git, &arguments.reference)?,
+        )?;
+        (pull_request, commit) = (Some(request), candidate);
     }
     if arguments.rebase {
         if !arguments.evidence.is_empty()
@@ -249,7 +271,7 @@ fn complete(
     }
     arguments.commit = commit.to_string();
     (arguments.repository, arguments.repo) = (Some(remote.name), remote.address);
-    Ok(())
+    Ok(pull_request)
 }
 
 /// Gets one intent decided, and pushes its commit.
@@ -266,12 +288,16 @@ async fn attempt(
     if is_new {
         branch::check_moves_forward(&plan)?;
     }
-    lfs::upload(client, &plan)?;
+    // The forge has the files of a pull request already.
+    if plan.pull_request.is_none() {
+        lfs::upload(client, &plan)?;
+    }
     let mut checked = match is_new {
         true => checks::collect(client, signer, in_force, &plan).await?,
         false => Checked::default(),
     };
     plan.evidence.append(&mut checked.evidence);
+    push_evidence(client, signer, &plan).await?;
     let plan = &plan;
     let proposer = Proposer {
         client,
@@ -292,6 +318,12 @@ async fn attempt(
     let outcome = if let Some(position) = landed_at {
         // Git refuses to push a commit again after a later landing.
         Some((position, OutcomeKind::Done))
+    } else if in_force
+        .relayed
+        .contains(plan.land.resource.repository.as_str())
+    {
+        let wait = push_wait(client, plan, &watch, &commit_leaf);
+        Some(relayed::outcome(client, &watch, plan, transaction, wait).await?)
     } else {
         let until = Monotonic::now().plus(push_wait(client, plan, &watch, &commit_leaf));
         push_branch(client, plan, intent, until).await?;
@@ -356,6 +388,7 @@ async fn plan<'a>(
         format,
         remote: &arguments.repo,
         waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
+        pull_request: None,
         land,
         commit,
         evidence,
@@ -377,25 +410,41 @@ fn no_source(error: GitError) -> Failure {
     }
 }
 
-/// Pushes the candidate and its evidence to the gate, signed by this subject.
+/// Pushes the candidate to the gate, signed by this subject.
 async fn push_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<(), Failure> {
     let scope = *client.signed_status().await?.scope();
-    let remote = Remote {
-        name: plan.land.resource.repository.clone(),
-        address: plan.remote.to_owned(),
-    };
-    for bytes in plan.evidence.iter().filter_map(|it| it.unpushed.as_ref()) {
-        push::blob(&plan.git, &remote, EVIDENCE, bytes, (signer, scope))?;
-    }
     let reference = push::candidate(
         &plan.git,
-        &remote,
+        &plan.gated(),
         &plan.commit,
         plan.format,
         (signer, scope),
     )?;
     client.report(Progress::CandidatePushed(reference));
     Ok(())
+}
+
+/// Pushes the evidence to the gate. The gate may have removed a receipt that a runner has pushed earlier.
+async fn push_evidence(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<(), Failure> {
+    let scope = *client.signed_status().await?.scope();
+    plan.evidence.iter().try_for_each(|it| {
+        push::blob(
+            &plan.git,
+            &plan.gated(),
+            EVIDENCE,
+            &it.bytes,
+            (signer, scope),
+        )
+    })
+}
+
+impl Plan<'_> {
+    fn gated(&self) -> Remote {
+        Remote {
+            name: self.land.resource.repository.clone(),
+            address: self.remote.to_owned(),
+        }
+    }
 }
 
 fn resume_hint(intent: IntentDigest) -> String {

@@ -13,6 +13,7 @@ mod change;
 mod check;
 mod constitution;
 pub mod grants;
+mod refs;
 
 pub mod parse;
 pub mod subject;
@@ -50,6 +51,7 @@ use crate::{deciders, intent};
 
 pub use change::{Change, Promotion, Swap};
 pub use check::{CHECK_SECONDS, Check, usual_paths};
+pub use refs::{Adoption, Protection};
 
 /// Lifetime and event id of a proposal.
 #[derive(Clone, Copy, Debug)]
@@ -88,7 +90,7 @@ impl Client {
                 in_force.check_admission_level(feature)?;
             }
             let now = client.signed_status().await?.record().state_time;
-            payload(change, in_force, now, client.reporter())
+            payload(client, change, in_force, now).await
         };
         propose_action(client, change.content(), action, terms).await
     }
@@ -217,15 +219,18 @@ async fn variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVaria
     }
 }
 
-fn payload(
+async fn payload(
+    client: &Client,
     change: &Change,
     in_force: &InForce,
     now: u64,
-    reporter: &Reporter,
 ) -> Result<Action, Failure> {
+    let reporter = client.reporter();
     let grant = |it| ActionPayload::GrantChange(Box::new(it));
     let subject = |it| ActionPayload::SubjectChange(Box::new(it));
     let key = |it| ActionPayload::KeyChange(Box::new(it));
+    let amend =
+        |constitution| ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
     let seats = || in_force.roster.verifiers.clone();
     let payload = match change {
         Change::Mode {
@@ -252,22 +257,13 @@ fn payload(
         Change::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
         Change::RotateKey(id, file) => key(KeyPayload::Rotate(*id, key_record(file)?)),
         Change::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
-        Change::Constitution(file) => {
-            let constitution = constitution::edited(file, &in_force.constitution, now, reporter)?;
-            if constitution.checks != in_force.constitution.checks {
-                in_force.check_admission_level("a named check")?;
-            }
-            check::check_usable(&constitution.checks, in_force)
-                .map_err(|it| Failure::new(ExitCode::Usage, it))?;
-            ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }))
-        }
-        Change::Check(it) => {
-            let constitution = check::amended(it, in_force, now)?;
-            ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }))
-        }
+        Change::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
+        Change::Check(it) => amend(check::amended(it, in_force, now)?),
+        Change::Protect(it) => amend(it.amended(in_force, now)?),
         Change::Reset { cause, grounds } => {
             ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?)
         }
+        Change::Adopt(it) => ActionPayload::AdoptHead(it.payload(client).await?),
         Change::Resolve(it) => ActionPayload::ResolveEffect(it.clone()),
         Change::Release(it) => return swap(it, ActionPayload::ReleasePromote),
         Change::BlockRatify(it) => return swap(it, ActionPayload::BlockRatify),

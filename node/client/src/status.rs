@@ -19,7 +19,7 @@ use redlatch_types::Name;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::records::{OutcomeKind, RosterNode};
 
-use crate::answer::{Decimal, Node, PendingRollback, State, Status};
+use crate::answer::{Decimal, Drift, Node, PendingRollback, State, Status};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -279,6 +279,22 @@ fn judge(
         live_transactions: newest.live_transactions.into(),
         stops,
         rollbacks: newest.rollbacks.into_iter().map(pending_rollback).collect(),
+        drifts: newest
+            .drifts
+            .into_iter()
+            .map(
+                |v1::Drift {
+                     repository,
+                     kind,
+                     text,
+                 }| Drift {
+                    repository,
+                    kind,
+                    text,
+                },
+            )
+            .collect(),
+        unsettled: newest.unsettled,
         nodes,
         ..Status::default()
     }

@@ -1,5 +1,5 @@
 //! Tells people that something needs them: a signed message to a webhook for each approval and each mission that waits
-//! for persons, for each RED that the journal has latched, and for each grant that runs out.
+//! for persons, for each RED that the journal has latched, for each drift, and for each grant that runs out.
 //!
 //! ```text
 //!   LiveView ─▶ new events ─▶ Queue ─▶ POST, signed ─▶ 2xx: done
@@ -27,8 +27,8 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_model::view;
 use redlatch_proto::v1;
 use redlatch_terminal::output::{self, note};
-use redlatch_types::MissionNumber;
 use redlatch_types::records::AutonomyGrantV1;
+use redlatch_types::{Digest, MissionNumber};
 use serde::Serialize;
 use sha2::Sha256;
 use tokio::sync::watch;
@@ -46,7 +46,7 @@ const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 /// Options for the webhook that gets notifications.
 #[derive(Args, Clone, Debug)]
 pub(super) struct NotifySettings {
-    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches or a grant runs out: https://…
+    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches, a repository drifts or a grant runs out: https://…
     #[arg(long, value_name = "URL", requires = "notify_secret")]
     notify: Option<String>,
     /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64.
@@ -249,6 +249,24 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
             let id = format!("red-{}-{latch}", shown.status.organism);
             is_full |= queue.add(id, true, || red_body(latch, stop, origin), now);
         }
+    }
+    for drift in shown.status.drifts.iter().filter(|it| it.kind != "unknown") {
+        let about = Digest::of(
+            format!(
+                "{} {} {}",
+                shown.status.organism, drift.repository, drift.text
+            )
+            .as_bytes(),
+        );
+        let sentence = format!("drift in {}: {}", drift.repository, drift.text);
+        let body = || {
+            body(
+                "repository.drifted",
+                chat_text(&sentence, &format!("{origin}/")),
+                drift,
+            )
+        };
+        is_full |= queue.add(format!("drift-{about}"), true, body, now);
     }
     // The latest intent comes first in the view. If there are too many, it must stay in the queue.
     let waiting = shown.intents.iter().rev();

@@ -16,7 +16,8 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
-    CommitMarkerV1, EffectOutcomeV1, OutcomeKind, PositiveAuthorityTransactionV1, StatusV1, Text,
+    CommitMarkerV1, EffectOutcomeV1, OutcomeKind, PositiveAuthorityTransactionV1,
+    SovereignActionIntentV1, StatusV1, Text,
 };
 use redlatch_types::{
     Bytes, Canonical, Digest, Envelope, IntentDigest, NodeId, Refusal, Scope, Signed, TransactionId,
@@ -44,10 +45,7 @@ impl Gate {
     /// # Errors
     /// [`GateError`] if the intent is unknown, not committed, not proven, or for another move.
     pub async fn permit(&self, wanted: &Move, asked: IntentDigest) -> Result<Permit, GateError> {
-        let frozen = self.leaf(IndexKey::Frozen(asked)).await?;
-        let Some(Event::Frozen(_, _, intent, _)) = frozen else {
-            return Err(Refusal::UnknownIntent.into());
-        };
+        let intent = self.frozen(asked).await?;
         // Leaves (entries of the journal) come without proof. Below, the digest proves the intent,
         // and the receipt proves the commit marker.
         let authorized = self.leaf(IndexKey::Authorized(asked)).await?;
@@ -65,6 +63,17 @@ impl Gate {
             &origin,
             &marker,
         )?)
+    }
+
+    /// Fetches an intent. [`bind`] compares it with its digest.
+    pub(crate) async fn frozen(
+        &self,
+        digest: IntentDigest,
+    ) -> Result<Box<SovereignActionIntentV1>, GateError> {
+        match self.leaf(IndexKey::Frozen(digest)).await? {
+            Some(Event::Frozen(_, _, intent, _)) => Ok(intent),
+            _ => Err(Refusal::UnknownIntent.into()),
+        }
     }
 
     /// Fetches the commit marker of a transaction, and its proof under this gate's trust policy.
@@ -175,6 +184,7 @@ impl Gate {
         open: &OpenClaim,
         outcome: OutcomeKind,
         head: Vec<u8>,
+        detail: &str,
     ) -> Result<Result<Accepted, Refusal>, GateError> {
         let record = EffectOutcomeV1 {
             transaction_id: open.claim.transaction_id,
@@ -182,7 +192,7 @@ impl Gate {
             claim_digest: Digest::of(&open.claim.to_canonical()),
             outcome,
             observed_head: Bytes(head),
-            detail: Text::lossy("compared by the gate"),
+            detail: Text::lossy(detail),
         };
         let envelope = Envelope::seal(self.scope_of(open), &self.parts.key, &record);
         self.submit(RawCommand::ReportOutcome(envelope)).await

@@ -38,6 +38,10 @@ pub struct GateConfig {
     /// Address for health checks and metrics of `gate watch`, reachable only from this machine. If empty, there are
     /// none.
     pub diagnostics: String,
+    /// How long a candidate or evidence ref stays after nothing needs it, in milliseconds. Only the gate's service removes
+    /// such refs.
+    #[serde(skip_serializing_if = "is_usual_grace")]
+    pub unused_refs_ms: u64,
     /// `host:port` of every node's client listener, by node name. May include nodes that join later.
     pub nodes: BTreeMap<String, String>,
     /// Certificate, key, authority and pinned peers.
@@ -63,6 +67,7 @@ impl Default for GateConfig {
             hold_line_freshness_ms: millis(hold_line_freshness),
             sentinel: String::new(),
             diagnostics: String::new(),
+            unused_refs_ms: UNUSED_REFS_MS,
             nodes: BTreeMap::new(),
             tls: Tls::default(),
         }
@@ -71,4 +76,11 @@ impl Default for GateConfig {
 
 fn millis(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+}
+
+const UNUSED_REFS_MS: u64 = 10 * 60 * 1_000;
+
+/// Otherwise an earlier build could not read a new file.
+fn is_usual_grace(ms: &u64) -> bool {
+    *ms == UNUSED_REFS_MS
 }

@@ -28,6 +28,9 @@ use crate::rules::token::check_token;
 use crate::state::{GateState, OpenClaim, PusherId, Stage};
 use crate::undo::undo_all;
 
+/// The detail of an outcome that follows from the ref alone.
+const COMPARED: &str = "compared by the gate";
+
 /// Claims a permitted move and checks that nothing stops it now. On success, `pusher` may move the
 /// ref until the returned time.
 ///
@@ -46,16 +49,7 @@ pub async fn let_through(
     check_token(last.as_ref(), &permit.accepted_move, &permit.wanted.old.0)?;
     gate.check_hold_line_answers(permit).await?;
     let scope = gate.scope().await?;
-    let open = OpenClaim {
-        intent: permit.intent,
-        claim: permit.claim.clone(),
-        organism_epoch: scope.organism_epoch,
-        reference: permit.wanted.reference.clone(),
-        old: permit.accepted_move.old.clone(),
-        new: permit.accepted_move.new.clone(),
-        stage: Stage::Sent,
-        pusher,
-    };
+    let open = OpenClaim::of(permit, &scope, pusher);
     let earlier = state.claims()?.into_iter().find(|it| it.id() == open.id());
     if let Some(earlier) = &earlier {
         repository.remove_stale_locks(&earlier.pusher, &earlier.reference, &earlier.new.0);
@@ -192,9 +186,11 @@ async fn abandon_claim(
     error: GateError,
 ) -> GateError {
     if matches!(error, GateError::Refused(_))
+        && repository.end_pushes(&open.pusher, &open.reference).is_ok()
         && let Ok(head) = repository.head(&open.reference)
         && let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::Gone)
-        && let Err(report_error) = report_outcome(gate, state, open, outcome, head).await
+        && let Err(report_error) =
+            report_outcome(gate, state, open, (outcome, head), COMPARED).await
     {
         gate.notify(&format!(
             "the outcome is not reported yet, the gate will retry: {report_error}"
@@ -313,7 +309,7 @@ async fn settle_except(
             }
             continue;
         };
-        report_outcome(gate, state, &open, outcome, head).await?;
+        report_outcome(gate, state, &open, (outcome, head), COMPARED).await?;
     }
     Ok(still_open)
 }
@@ -332,12 +328,12 @@ fn observe_outcome(
 }
 
 /// Reports one outcome. Deletes the stored claim once the journal has an outcome for it.
-async fn report_outcome(
+pub(crate) async fn report_outcome(
     gate: &Gate,
     state: &GateState<impl Store>,
     open: &OpenClaim,
-    outcome: OutcomeKind,
-    head: Vec<u8>,
+    (outcome, head): (OutcomeKind, Vec<u8>),
+    detail: &str,
 ) -> Result<(), GateError> {
     // An act of the offline root key may have raised the organism epoch since the claim. The claim
     // stays valid, but needs a signature for the new epoch.
@@ -362,7 +358,7 @@ async fn report_outcome(
         };
     }
     let reference = &open.reference;
-    match gate.report(open, outcome, head.clone()).await? {
+    match gate.report(open, outcome, head.clone(), detail).await? {
         Ok(_) => {
             gate.notify(&format!("reported {outcome} for {reference}"));
             Ok(state.forget(open)?)

@@ -11,8 +11,8 @@
 //! [`rules`] makes the decisions, without network, clock or disk. [`Repository`] reads and moves
 //! refs; this crate does not call git.
 //!
-//! The gate never moves a ref forward. It never lets a push through because one client or one node
-//! says so. One node is enough to stop a push.
+//! Only a [`relay`] moves a ref forward by itself. No gate lets a push through because one client or
+//! one node says so. One node is enough to stop a push.
 
 mod ask;
 pub mod config;
@@ -22,11 +22,13 @@ mod landing;
 pub mod planted;
 pub mod push;
 mod refusal;
+pub mod relay;
 mod repository;
 pub mod rollbacks;
 pub mod rules;
 pub mod state;
 pub mod subjects;
+pub mod survey;
 mod undo;
 mod voters;
 

@@ -15,5 +15,7 @@ redlatch_types::planted_bugs! {
         EarlierHistoryPermits,
         /// The gate does not remember the claims that the journal has lost.
         LostClaimsForgotten,
+        /// A relay does not move the fence before it gives up a push.
+        FenceStays,
     }
 }

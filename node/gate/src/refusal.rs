@@ -62,11 +62,11 @@ refused! {
         "A push may update only one ref."
         "Push one ref at a time.";
     Delete "delete_refused"
-        "Refs are not deleted through this gate."
+        "Protected refs are not deleted through this gate."
         "Land a commit in their place.";
     Tag "tag_refused"
-        "Tags are not created or moved through this gate."
-        "Land on a branch below refs/heads/.";
+        "Only a decision creates a protected tag, and it never moves."
+        "Create it with `redlatch land --ref refs/tags/NAME --ask`.";
     RefNotAllowed "ref_refused"
         "Only branches below refs/heads/, candidates and evidence pass this gate."
         "Land on a branch below refs/heads/.";
@@ -81,7 +81,7 @@ refused! {
         "Rebase on the current head and freeze again.";
     Gitlink "gitlink_refused"
         "The commit contains submodules, whose content the verifiers have not checked."
-        "Commit the files themselves instead of a submodule.";
+        "Commit the files themselves, or have persons allow submodules: redlatch propose protect --submodules.";
     CandidateName "candidate_name"
         "The name of a candidate ref must be the full id of its commit."
         "Push <id>:refs/redlatch/candidate/<id>.";

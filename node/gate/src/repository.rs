@@ -1,6 +1,6 @@
 //! The interface to the refs behind a gate.
 
-use redlatch_types::records::{RollbackOrderV1, Text};
+use redlatch_types::records::{RollbackOrderV1, RollbackPlan, Text};
 
 use crate::refusal::GateError;
 use crate::rules::settle::Pusher;
@@ -29,4 +29,25 @@ pub trait Repository {
     /// Removes the locks that this push has left, if it was killed while it moved the ref to `new`. They would block
     /// every later landing and rollback. The caller has the gate's state open.
     fn remove_stale_locks(&self, _id: &PusherId, _reference: &Text, _new: &[u8]) {}
+
+    /// Makes sure that no push with this id moves the ref any more. A hook needs nothing: its refusal ends the push.
+    ///
+    /// # Errors
+    /// [`GateError`] if such a push may still arrive.
+    fn end_pushes(&self, _id: &PusherId, _reference: &Text) -> Result<(), GateError> {
+        Ok(())
+    }
+
+    /// The plan that [`Repository::swap`] carries out.
+    fn plan(&self) -> RollbackPlan {
+        RollbackPlan::MoveRefBack
+    }
+
+    /// Whether two commits have the same tree. Only the plan `revert` asks.
+    ///
+    /// # Errors
+    /// [`GateError`] if a commit cannot be read.
+    fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError> {
+        Ok(one == other)
+    }
 }

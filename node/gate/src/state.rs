@@ -8,9 +8,12 @@ use minicbor::{Decode, Encode};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_service::store::{Store, StoreError, Table};
 use redlatch_types::records::{EffectClaimV1, Text};
-use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, TransactionId};
+use redlatch_types::{
+    Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, Scope, TransactionId,
+};
 
 use crate::planted::Bug;
+use crate::rules::binding::Permit;
 use crate::rules::token::AcceptedMove;
 
 const ACCEPTED_MOVES: Table = Table("honoured");
@@ -88,6 +91,20 @@ pub(crate) struct OpenClaim {
 }
 
 impl OpenClaim {
+    /// The claim of a permitted move, before it is sent.
+    pub(crate) fn of(permit: &Permit, scope: &Scope, pusher: PusherId) -> OpenClaim {
+        OpenClaim {
+            intent: permit.intent,
+            claim: permit.claim.clone(),
+            organism_epoch: scope.organism_epoch,
+            reference: permit.wanted.reference.clone(),
+            old: permit.accepted_move.old.clone(),
+            new: permit.accepted_move.new.clone(),
+            stage: Stage::Sent,
+            pusher,
+        }
+    }
+
     /// The transaction, which has exactly one claim.
     pub(crate) fn id(&self) -> TransactionId {
         self.claim.transaction_id

@@ -8,11 +8,13 @@
 //! The gate stores no progress. An order stays open until the journal has its outcome. A gate that
 //! was killed between move and report sees from the ref that the move is done, and reports it.
 
+use std::collections::BTreeSet;
+
 use redlatch_link::nodes::OpenRollback;
 use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, RollbackOrderV1, Text};
+use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, RollbackOrderV1, RollbackPlan, Text};
 use redlatch_types::{Bytes, Envelope, Refusal};
 
 use crate::gate::Gate;
@@ -111,12 +113,39 @@ fn inspect(
         return Err(Refused::IntentMismatch.into());
     };
     match repository.head(&git.reference) {
-        Ok(now) => Ok((rollback_step(order, &now), now)),
+        Ok(now) => Ok((next_step(repository, order, &now)?, now)),
         Err(GateError::Refused(Refused::AliasRef)) => {
             Ok((RollbackStep::Ended(OutcomeKind::OutcomeUnknown), Vec::new()))
         }
         Err(other) => Err(other),
     }
+}
+
+fn next_step(
+    repository: &impl Repository,
+    order: &RollbackOrderV1,
+    head: &[u8],
+) -> Result<RollbackStep, GateError> {
+    let mut head = head;
+    // After the revert of a later landing, the head is a new commit with the files of this landing.
+    if order.plan == RollbackPlan::Revert
+        && head != order.new.0
+        && !head.is_empty()
+        && !order.old.0.is_empty()
+    {
+        for known in [&order.old.0, &order.new.0] {
+            if repository.has_same_files(head, known)? {
+                head = known;
+                break;
+            }
+        }
+    }
+    Ok(match rollback_step(order, head) {
+        RollbackStep::MoveBack if order.plan != repository.plan() => {
+            RollbackStep::Ended(OutcomeKind::Failed)
+        }
+        step => step,
+    })
 }
 
 /// Carries out every rollback that it can, in the order of `open`, and reports the outcomes.
@@ -138,14 +167,21 @@ pub(crate) async fn undo_all(
         claims.iter().any(|it| it.claim.resource_id == resource)
     };
     let (mut left, mut failure) = (0, None);
+    // A revert compares files. After an error, an earlier landing could look undone before a later one is.
+    let mut interrupted = BTreeSet::new();
     for rollback in open {
-        if busy(&rollback.order) {
+        let (resource, plan) = (rollback.order.resource.id(), &rollback.order.plan);
+        if busy(&rollback.order) || *plan == RollbackPlan::Revert && interrupted.contains(&resource)
+        {
             left += 1;
             continue;
         }
         match undo_one(gate, repository, state, rollback).await {
             Ok(is_undone) => left += usize::from(!is_undone),
-            Err(error) => failure = failure.or(Some(error)),
+            Err(error) => {
+                interrupted.insert(resource);
+                failure = failure.or(Some(error));
+            }
         }
     }
     failure.map_or(Ok(left), Err)

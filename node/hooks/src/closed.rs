@@ -18,7 +18,7 @@ pub(super) const HOOK: &str = "proc-receive";
 /// The setting that makes git require the hook.
 pub(super) const SETTING: &str = "receive.procReceiveRefs";
 /// The reason for a refused ref. It contains `proc-receive`, like git's own message for a missing hook.
-const NOT_ASKED: &str = "proc-receive: the gate was not asked";
+pub(super) const NOT_ASKED: &str = "proc-receive: the gate was not asked";
 /// Maximum length of a packet, including the length field.
 const PACKET_MAX: usize = 65_520;
 
@@ -27,15 +27,23 @@ pub(super) fn is_refusal(report: &str) -> bool {
     report.contains(HOOK)
 }
 
-/// Answers git. Accepts each ref for which `may_move` is true, and refuses the others. Returns whether all were
-/// accepted.
+/// What happens to one ref of a push.
+pub(super) enum Verdict {
+    /// Git moves it.
+    Allowed,
+    /// The hook has moved it.
+    Moved,
+    Refused(&'static str),
+}
+
+/// Answers git. `judge` gets each line `old new ref`. Returns whether all refs were accepted.
 ///
 /// # Errors
 /// [`io::Error`] if git does not follow its documented protocol. Git then refuses the push.
 pub(super) fn answer(
     input: &mut impl Read,
     output: &mut impl Write,
-    may_move: impl Fn(&str) -> bool,
+    judge: impl Fn(&str) -> Verdict,
 ) -> io::Result<bool> {
     let mut all_may = true;
     while packet(input)?.is_some() {}
@@ -44,12 +52,16 @@ pub(super) fn answer(
     output.flush()?;
     while let Some(command) = packet(input)? {
         let reference = command.trim_end().rsplit(' ').next().unwrap_or_default();
-        if may_move(reference) {
-            write_packet(output, &format!("ok {reference}\n"))?;
-            write_packet(output, "option fall-through\n")?;
-        } else {
-            all_may = false;
-            write_packet(output, &format!("ng {reference} {NOT_ASKED}\n"))?;
+        match judge(command.trim_end()) {
+            Verdict::Allowed => {
+                write_packet(output, &format!("ok {reference}\n"))?;
+                write_packet(output, "option fall-through\n")?;
+            }
+            Verdict::Moved => write_packet(output, &format!("ok {reference}\n"))?,
+            Verdict::Refused(reason) => {
+                all_may = false;
+                write_packet(output, &format!("ng {reference} {reason}\n"))?;
+            }
         }
     }
     output.write_all(b"0000")?;
@@ -103,7 +115,10 @@ mod tests {
             "",
         ]);
         let mut response = Vec::new();
-        let may_move = |reference: &str| !reference.starts_with("refs/heads/");
+        let may_move = |command: &str| match command.contains(" refs/heads/") {
+            true => Verdict::Refused(NOT_ASKED),
+            false => Verdict::Allowed,
+        };
         let all_may = answer(&mut &request[..], &mut response, may_move);
         assert!(!all_may.expect("answered"));
         let refused = format!("ng refs/heads/main {NOT_ASKED}\n");

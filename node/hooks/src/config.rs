@@ -40,6 +40,8 @@ pub(crate) struct LoadedGate {
     pub(crate) state: PathBuf,
     /// Address for health checks and metrics of the service, if configured.
     pub(crate) diagnostics: Option<String>,
+    /// How long a ref of a candidate or of evidence stays after nothing needs it.
+    pub(crate) unused_refs: Duration,
     /// The sentinel that gets the service's reports, if configured.
     pub(crate) sentinel: Option<Sentinel>,
 }
@@ -182,6 +184,7 @@ impl LoadedGate {
             genesis,
             subjects,
             state: config.state,
+            unused_refs: Duration::from_millis(config.unused_refs_ms),
             diagnostics: Some(config.diagnostics).filter(|it| !it.is_empty()),
             sentinel,
         })

@@ -13,18 +13,24 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_gate::GateError;
+use redlatch_gate::survey::UnusedRefs;
 use redlatch_link::exit::Failure;
 use redlatch_link::world;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_terminal::output::note;
+use redlatch_types::records::LandPayload;
 use tokio::signal::unix::Signal;
 
 use super::config::LoadedGate;
+use super::forge;
 use super::probe::{Fault, probe};
 use super::repository::Repository;
 use super::sentinel::Sentinel;
+use super::watch::drift_text;
 
 const IS_ASKED: GaugeName = GaugeName::new("redlatch_gate_is_asked");
+const MOVED: GaugeName = GaugeName::new("redlatch_gate_moved_refs_count");
 /// Pause between two probes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -32,6 +38,11 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct Guard {
     ready: Condition,
     is_asked: Gauge,
+    moved: Gauge,
+    /// The moves without the gate that the journal has, and those that the sentinel has.
+    drift: Vec<LandPayload>,
+    signalled: Vec<LandPayload>,
+    unused: UnusedRefs,
     /// The last fault, if any.
     fault: Option<Failure>,
     /// Why the sentinel did not accept the last report, if it failed.
@@ -45,6 +56,14 @@ impl Guard {
         Guard {
             ready: diagnostics.readiness.condition("git", unknown),
             is_asked: diagnostics.metrics.gauge(IS_ASKED, help, &[]),
+            moved: diagnostics.metrics.gauge(
+                MOVED,
+                "Protected refs that have moved without the gate.",
+                &[],
+            ),
+            drift: Vec::new(),
+            signalled: Vec::new(),
+            unused: UnusedRefs::default(),
             fault: None,
             report_error: None,
         }
@@ -62,11 +81,45 @@ impl Guard {
             self.show_fault(fault.as_ref());
             // Read the configuration again each time. If it is unreadable, the probe has already reported that.
             if let Ok(configured) = LoadedGate::load(config).await {
+                // The rounds of the service report nodes that do not answer.
+                if !config.with_file_name(forge::FILE).exists() {
+                    let _ = self.survey(&configured, repository).await;
+                }
                 self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref())
                     .await;
             }
             let _ = world::timeout(PROBE_INTERVAL, hangup.recv()).await;
         }
+    }
+
+    /// Compares the refs with the journal, and removes those that nothing needs.
+    async fn survey(
+        &mut self,
+        configured: &LoadedGate,
+        repository: &Path,
+    ) -> Result<(), GateError> {
+        let (gate, repository) = (&configured.gate, Repository::open(repository)?);
+        let survey = gate.survey(|| repository.refs()).await?;
+        self.moved.set(survey.moved.len());
+        for name in self
+            .unused
+            .due(gate, &survey.refs, configured.unused_refs)
+            .await?
+        {
+            repository.update(
+                &name,
+                survey.refs.get(&name).map_or(&[], Vec::as_slice),
+                &[],
+                "redlatch: unused",
+            )?;
+        }
+        // Below its feature level the journal takes no report, and persons could not adopt a head.
+        gate.report_survey(&survey, |_| {}).await?;
+        if let Some(text) = drift_text(&survey.moved).filter(|_| survey.moved != self.drift) {
+            note(&format!("redlatch: ALARM: {text}"));
+        }
+        self.drift = survey.moved;
+        Ok(())
     }
 
     fn show_fault(&mut self, fault: Option<&Fault>) {
@@ -87,7 +140,10 @@ impl Guard {
 
     async fn report_to_sentinel(&mut self, sentinel: Option<&Sentinel>, fault: Option<&Fault>) {
         let report_error = match sentinel {
-            Some(sentinel) => sentinel.report(signal_value(fault)).await.err(),
+            Some(sentinel) => sentinel
+                .report(signal_value(fault), &self.drift, &mut self.signalled)
+                .await
+                .err(),
             None => None,
         };
         if let Some(why) = report_error

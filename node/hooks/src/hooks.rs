@@ -15,20 +15,25 @@ use redlatch_client::environment;
 use redlatch_client::git::ObjectId;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX, enrolled};
+use redlatch_gate::state::PusherId;
 use redlatch_gate::{GateError, PendingWork, Refused, check_head, let_through, reconcile, settle};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::waiting::waiting_for;
+use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::note;
-use redlatch_types::records::{ActorKind, CandidatePushV1};
+use redlatch_types::records::{ActorKind, CandidatePushV1, TAGS};
 use redlatch_types::{Envelope, IntentDigest};
 
+use super::closed::Verdict;
 use super::config::LoadedGate;
 use super::repository::{HookEnvironment, Repository};
-use super::update::{self, Landing, Push, STDIN_BYTES_MAX};
+use super::update::{self, Landing, Push, STDIN_BYTES_MAX, Update};
 use super::{closed, installed, pass, probe, pusher};
 
 /// How often post-receive tries to report.
 const REPORT_ATTEMPTS_MAX: usize = 3;
+/// How long git may take to move unprotected refs after the gate has accepted their push.
+const FREE_PASS_TIME: Duration = Duration::from_secs(60);
 /// The kinds of subjects that may push evidence.
 const EVIDENCE_SENDERS: [ActorKind; 4] = [
     ActorKind::Agent,
@@ -50,7 +55,16 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
     if probe::is_probe(&updates) {
         return Err(probe::answer(config, &repository).await);
     }
-    let push = update::classify(updates, &push_options()?)?;
+    let options = push_options()?;
+    if !options.iter().any(|it| it.starts_with("redlatch-")) && is_free(config, &updates).await {
+        let push = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
+        return pass::issue(
+            &repository.folder,
+            &pass::for_free_refs(&push),
+            Monotonic::now().plus(FREE_PASS_TIME),
+        );
+    }
+    let push = update::classify(updates, &options)?;
     let mut configured = LoadedGate::load(config).await?;
     let gate = &mut configured.gate;
     // Ask the actuator before waiting for any node: it knows of a RED even if no node does.
@@ -62,7 +76,7 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
     match push {
         Push::Candidate(commit, client) => {
             check_client(&mut configured, &client, &commit, &CANDIDATE_SENDERS).await?;
-            repository.check_commit(&commit)?;
+            repository.check_commit(&commit, &configured.gate).await?;
             settle_earlier_pushes(&configured, &repository).await;
             Ok(())
         }
@@ -83,6 +97,24 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
                 &possible_holds,
             )
             .await
+        }
+    }
+}
+
+/// Whether the nodes prove that no ref of a push is protected.
+async fn is_free(config: &Path, updates: &[Update]) -> bool {
+    let Ok(mut configured) = LoadedGate::load(config).await else {
+        return false;
+    };
+    let protections = async {
+        configured.gate.catch_up().await?;
+        configured.gate.protections().await
+    };
+    match protections.await {
+        Ok(protections) => update::is_free(updates, &protections),
+        Err(_) => {
+            note("redlatch: the nodes do not answer, so every ref counts as protected");
+            false
         }
     }
 }
@@ -143,7 +175,9 @@ async fn land(
 ) -> Result<(), GateError> {
     installed::check_transaction_hook(&repository.folder)?;
     let requested_move = landing.as_move();
-    repository.check_commit(&landing.new)?;
+    repository
+        .check_commit(&landing.new, &configured.gate)
+        .await?;
     check_head(repository, &requested_move)?;
     repository.check_fast_forward(landing)?;
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
@@ -163,13 +197,24 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
     let push = pusher::this_push()?;
     let folder = HookEnvironment::of_process().directory;
     let folder = folder.unwrap_or_else(|| ".".into());
-    let is_passed = push.is_some_and(|push| pass::check(Path::new(&folder), &push).is_ok());
-    let may_move = |reference: &str| is_passed || !reference.starts_with(BRANCHES);
+    let has_pass = |push: Option<PusherId>| {
+        push.is_some_and(|it| pass::check(Path::new(&folder), &it).is_ok())
+    };
+    let (is_free, is_passed) = (
+        has_pass(push.as_ref().map(pass::for_free_refs)),
+        has_pass(push),
+    );
+    let judge = |command: &str| match command.rsplit(' ').next() {
+        // Git itself would refuse to rewrite or delete a branch of this repository.
+        _ if is_free => move_free_ref(Path::new(&folder), command),
+        Some(reference) if is_passed || !is_landed(reference.as_bytes()) => Verdict::Allowed,
+        _ => Verdict::Refused(closed::NOT_ASKED),
+    };
     let (mut input, mut output) = (std::io::stdin().lock(), std::io::stdout().lock());
-    match closed::answer(&mut input, &mut output, may_move) {
-        Ok(true) => Ok(()),
+    match closed::answer(&mut input, &mut output, judge) {
+        Ok(is_accepted) if is_accepted || is_free => Ok(()),
         // The pass may also have expired while the push was waiting.
-        Ok(false) => Err(GateError::Unavailable(
+        Ok(_) => Err(GateError::Unavailable(
             "status_stale: the gate was not asked, or its answers expired before git moved the ref"
                 .into(),
         )),
@@ -179,6 +224,27 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
             Err(Failure::new(ExitCode::Error, text).into())
         }
     }
+}
+
+/// Whether only a landing moves this ref, if it is protected.
+fn is_landed(reference: &[u8]) -> bool {
+    [BRANCHES, TAGS]
+        .iter()
+        .any(|it| reference.starts_with(it.as_bytes()))
+}
+
+fn move_free_ref(folder: &Path, command: &str) -> Verdict {
+    let moved = Repository::open(folder).and_then(|repository| {
+        let update = update::parse(command.as_bytes(), repository.format)?
+            .pop()
+            .ok_or(Refused::MalformedPush)?;
+        let [old, new] =
+            [&update.old, &update.new].map(|it| it.as_ref().map_or(&[][..], ObjectId::bytes));
+        repository.update(update.reference.as_str(), old, new, "push")
+    });
+    moved
+        .inspect_err(|it| note(&format!("redlatch: {it}")))
+        .map_or(Verdict::Refused("cannot move the ref"), |()| Verdict::Moved)
 }
 
 /// Called when git has locked the refs of a push and is about to move them. Git continues only after `Ok`.
@@ -195,10 +261,7 @@ pub(crate) fn reference_transaction() -> Result<(), GateError> {
     let names = stdin
         .split(|byte| *byte == b'\n')
         .filter_map(|line| line.rsplit(|byte| *byte == b' ').next());
-    if names
-        .into_iter()
-        .any(|it| it.starts_with(BRANCHES.as_bytes()))
-    {
+    if names.into_iter().any(is_landed) {
         let repository = HookEnvironment::of_process().directory;
         pass::check(Path::new(&repository.unwrap_or_else(|| ".".into())), &push)?;
     }
@@ -215,7 +278,7 @@ pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
     let updates = update::parse(&stdin, repository.format)?;
     if !updates
         .iter()
-        .any(|it| it.reference.as_str().starts_with(BRANCHES))
+        .any(|it| is_landed(it.reference.as_str().as_bytes()))
     {
         return Ok(());
     }
@@ -247,7 +310,15 @@ pub(crate) async fn reconcile_now(
     let gate = &configured.gate;
     let repository = Repository::open(repository)?;
     let state = configured.state(gate.bounds().deadline).await?;
-    reconcile(gate, &repository, &state).await
+    let pending = reconcile(gate, &repository, &state).await?;
+    // Nodes of an earlier build or level know nothing of drift.
+    if let Ok(survey) = gate.survey(|| repository.refs()).await {
+        let _ = gate.report_survey(&survey, |_| {}).await;
+        super::watch::drift_text(&survey.moved)
+            .iter()
+            .for_each(|it| note(&format!("redlatch: {it}")));
+    }
+    Ok(pending)
 }
 
 fn read_stdin() -> Result<Vec<u8>, GateError> {

@@ -12,6 +12,8 @@
 //! claim. The crate `redlatch-gate` decides whether a ref may move. This crate connects it to git, with its hooks and
 //! refs. The gate does not judge the content of a commit: the verifiers do that before COMMIT.
 //!
+//! A forge runs no hooks. There the service `gate relay` pushes each landing itself.
+//!
 //! This crate must not judge a push itself: `redlatch-gate` does that. It runs only on Linux.
 
 #![forbid(unsafe_code)]
@@ -21,6 +23,8 @@ mod attest;
 mod claims;
 mod closed;
 mod config;
+mod connect;
+mod forge;
 mod guard;
 mod hooks;
 mod install;
@@ -28,6 +32,7 @@ mod installed;
 mod pass;
 mod probe;
 mod pusher;
+mod relay;
 mod repository;
 mod script;
 mod sentinel;
@@ -70,13 +75,21 @@ pub enum GateCommand {
         #[arg(long, value_name = "PATH")]
         repo: PathBuf,
     },
+    /// Protect a repository on GitHub, GitLab or Gitea, so that only the relay moves its protected refs.
+    Connect(Box<connect::Connect>),
+    /// Land what is committed on the forges, as a service.
+    Relay {
+        /// Serve every connected gate in this folder, such as /etc/redlatch. Default: only the gate of --config.
+        #[arg(long, value_name = "DIR")]
+        folder: Option<PathBuf>,
+    },
     /// Install the gate in a bare repository.
     Install {
         /// Path of the bare repository.
         #[arg(long, value_name = "PATH")]
         repo: PathBuf,
     },
-    /// Check the gate's configuration, and its installation if a repository is named.
+    /// Check the gate's configuration, its forge, and its installation if a repository is named.
     Check {
         /// Path of the bare repository.
         #[arg(long, value_name = "PATH")]
@@ -92,7 +105,7 @@ pub enum GateCommand {
 /// [`Failure`] with the exit code for the kind of error.
 pub async fn run(command: &GateCommand, common: &Common) -> Done {
     match command {
-        GateCommand::PreReceive => hooks::pre_receive(&config(common)?)
+        GateCommand::PreReceive => hooks::pre_receive(&hook_config(common)?)
             .await
             .map_err(hooks::hook_failure)?,
         GateCommand::ReferenceTransaction => {
@@ -103,7 +116,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
             .await
             .map_err(hooks::hook_failure)?,
         GateCommand::Reconcile { repo } => {
-            let pending = hooks::reconcile_now(&config(common)?, repo).await?;
+            let pending = hooks::reconcile_now(&hook_config(common)?, repo).await?;
             let answer = OpenClaims {
                 open: count(pending.claims),
                 not_undone: count(pending.rollbacks),
@@ -117,9 +130,9 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
             })?;
         }
         GateCommand::Claims => claims::run(&config(common)?, common.output).await?,
-        GateCommand::Watch { repo } => watch::run(&config(common)?, repo).await?,
+        GateCommand::Watch { repo } => watch::run(&hook_config(common)?, repo).await?,
         GateCommand::Install { repo } => {
-            let config = config(common)?;
+            let config = hook_config(common)?;
             config::LoadedGate::load(&config).await?;
             install::install(repo, &config).await?;
             let answer = Installed {
@@ -129,25 +142,57 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
                 format!("installed  {}\n", it.installed)
             })?;
         }
-        GateCommand::Check { repo } => {
+        GateCommand::Connect(arguments) => {
             let config = config(common)?;
-            let gate = config::LoadedGate::load(&config).await?.gate;
-            if let Some(repo) = repo {
-                install::check(repo, &config).await?;
-            }
-            let answer = GateIdentity {
-                subject: gate.identity().subject.to_string(),
-                repository: gate.identity().repository.to_string(),
-            };
-            output::print(common.output, &answer, |it| {
-                format!("ok: {} of repository {}\n", it.subject, it.repository)
-            })?;
+            arguments.run(&config).await?;
+            print_identity(&config::LoadedGate::load(&config).await?, common)?;
+            output::note(
+                "connected; redlatch gate relay lands there (unit redlatch-relay; redlatch dev starts it)",
+            );
         }
+        GateCommand::Relay {
+            folder: Some(folder),
+        } => relay::run(relay::configurations(folder)).await?,
+        GateCommand::Relay { folder: None } => relay::run(vec![config(common)?]).await?,
+        GateCommand::Check { repo } => check(&config(common)?, repo.as_deref(), common).await?,
         GateCommand::Attest(arguments) => {
             return attest::run(Attest::clone(arguments), common).await;
         }
     }
     Ok(0)
+}
+
+async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Result<(), Failure> {
+    let loaded = config::LoadedGate::load(config).await?;
+    match (repository, forge::ForgeConfig::beside(config)?) {
+        (Some(repository), _) => install::check(repository, config).await?,
+        (None, Some(forge)) => {
+            connect::check(&config::LoadedGate::open(config).await?, &forge).await?
+        }
+        (None, None) => {}
+    }
+    print_identity(&loaded, common)
+}
+
+fn print_identity(loaded: &config::LoadedGate, common: &Common) -> Result<(), Failure> {
+    let identity = loaded.gate.identity();
+    let answer = GateIdentity {
+        subject: identity.subject.to_string(),
+        repository: identity.repository.to_string(),
+    };
+    output::print(common.output, &answer, |it| {
+        format!("ok: {} of repository {}\n", it.subject, it.repository)
+    })?;
+    Ok(())
+}
+
+/// Like [`config`], for a gate with hooks. Such a gate and a relay would misread each other's claims.
+fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
+    let file = config(common)?;
+    match file.with_file_name(forge::FILE).exists() {
+  true => Err(Failure::new(ExitCode::Usage, "this gate is connected to a forge, so it has no hooks").hint("redlatch gate relay does its work; to go back to hooks, stop that and delete forge.toml")),
+  false => Ok(file),
+ }
 }
 
 /// The file in `--config`, or the gate's configuration in the folder of `--dir`.

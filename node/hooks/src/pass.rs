@@ -18,6 +18,7 @@ use redlatch_gate::state::PusherId;
 use redlatch_link::exit::Failure;
 use redlatch_link::file::{Access, FileError, create_private_folder, replace_file};
 use redlatch_link::world::Monotonic;
+use redlatch_types::records::Text;
 
 /// Folder of the passes, in the repository.
 const PASSES: &str = "redlatch-passes";
@@ -37,6 +38,14 @@ pub(crate) fn issue(repository: &Path, push: &PusherId, until: Monotonic) -> Res
     let until = (now + left).as_millis().to_string();
     replace_file(&path, until.as_bytes(), Access::Private).map_err(Failure::from)?;
     Ok(())
+}
+
+/// The id under which a push gets its pass if all of its refs are unprotected.
+pub(crate) fn for_free_refs(push: &PusherId) -> PusherId {
+    PusherId {
+        boot: Text::lossy(&format!("free-{}", push.boot)),
+        ..push.clone()
+    }
 }
 
 /// Checks that the push may still move its ref.

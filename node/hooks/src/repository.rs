@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use redlatch_client::environment;
-use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId};
+use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
 use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
-use redlatch_gate::{GateError, Refused};
+use redlatch_gate::survey::Refs;
+use redlatch_gate::{Gate, GateError, Refused};
 use redlatch_link::exit::Failure;
 use redlatch_link::file::FileError;
 use redlatch_types::Digest;
@@ -115,15 +116,54 @@ impl Repository {
         Ok(repository)
     }
 
-    /// Checks that the pushed commit exists, matches its id, and has no submodules.
+    /// Checks that the pushed commit exists and matches its id. It may have submodules only if persons allow that.
     ///
     /// # Errors
     /// [`GateError`].
-    pub(crate) fn check_commit(&self, id: &ObjectId) -> Result<(), GateError> {
+    pub(crate) async fn check_commit(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
         self.git.commit(id, self.format)?;
-        if self.git.has_gitlinks(id)? {
+        if self.git.has_gitlinks(id)?
+            && !gate
+                .protections()
+                .await?
+                .iter()
+                .all(|it| it.allows_submodules)
+        {
             return Err(Refused::Gitlink.into());
         }
+        Ok(())
+    }
+
+    /// All refs.
+    pub(crate) fn refs(&self) -> Result<Refs, GateError> {
+        Ok(listed_refs(&self.git.run(&[
+            "for-each-ref",
+            "--format=%(objectname)%09%(refname)",
+        ])?))
+    }
+
+    /// Moves a ref by compare-and-swap. An empty id means that the ref does not exist.
+    pub(crate) fn update(
+        &self,
+        reference: &str,
+        old: &[u8],
+        new: &[u8],
+        reason: &str,
+    ) -> Result<(), GateError> {
+        let (old, new) = (hex::encode(old), hex::encode(new));
+        let mode = format!("core.sharedRepository=0{:o}", self.file_mode()?);
+        let own: &[&str] = if self.is_shared()? {
+            &[]
+        } else {
+            &["-c", &mode]
+        };
+        let change: &[&str] = if new.is_empty() {
+            &["-d", reference, &old]
+        } else {
+            &[reference, &new, &old]
+        };
+        self.git
+            .run(&[own, &["update-ref", "--no-deref", "-m", reason], change].concat())?;
         Ok(())
     }
 
@@ -219,28 +259,17 @@ impl redlatch_gate::Repository for Repository {
         let Some(git) = order.resource.git_ref() else {
             return Err(Refused::IntentMismatch.into());
         };
-        let reference = git.reference.as_str();
-        let (old, new) = (hex::encode(&order.old.0), hex::encode(&order.new.0));
-        let log_message = format!("redlatch: undone for latch {}", order.latch_epoch);
-        let mode = format!("core.sharedRepository=0{:o}", self.file_mode()?);
-        let own: &[&str] = if self.is_shared()? {
-            &[]
-        } else {
-            &["-c", &mode]
-        };
-        let begin = [own, &["update-ref", "--no-deref", "-m", &log_message]].concat();
-        let rest: &[&str] = if old.is_empty() {
-            &["-d", reference, &new]
-        } else {
-            &[reference, &old, &new]
-        };
-        match self.git.run(&[&begin[..], rest].concat()) {
-            Err(error) if self.head(&git.reference)? == order.new.0 => Err(error.into()),
-            Ok(_) | Err(_) => Ok(()),
+        let reason = format!("redlatch: undone for latch {}", order.latch_epoch);
+        match self.update(git.reference.as_str(), &order.new.0, &order.old.0, &reason) {
+            Err(error) if self.head(&git.reference)? == order.new.0 => Err(error),
+            Ok(()) | Err(_) => Ok(()),
         }
     }
 
     fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher {
+        if id.is_of_relay() {
+            return Pusher::MayStillMove;
+        }
         // Keep this order: a push that passed the last hook holds the lock until the ref has moved.
         let cannot_move_ref = installed::has_transaction_hook(&self.folder)
             && pass::is_expired(&self.folder, id)

@@ -9,10 +9,14 @@ use redlatch_link::{PeerIdentity, Role, client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_types::Name;
+use redlatch_types::records::LandPayload;
 use redlatch_types::records::RosterV1;
 
 /// Timeout for the sentinel's answer.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The signal's value if refs move without the gate.
+pub(crate) const BYPASSED: i64 = 2;
 
 /// The sentinel to which the gate reports its signal.
 pub(crate) struct Sentinel {
@@ -46,7 +50,26 @@ impl Sentinel {
         }))
     }
 
-    pub(super) async fn report(&self, value: i64) -> Result<(), String> {
+    /// Reports `value`, or [`BYPASSED`] if a ref has moved that is not among the `signalled` ones. A lasting alarm would
+    /// forbid the reset, and only after the reset can persons adopt the head.
+    pub(crate) async fn report(
+        &self,
+        value: i64,
+        moved: &[LandPayload],
+        signalled: &mut Vec<LandPayload>,
+    ) -> Result<(), String> {
+        let is_new = moved.iter().any(|it| !signalled.contains(it));
+        self.send(if is_new {
+            BYPASSED
+        } else {
+            value.max((!moved.is_empty()).into())
+        })
+        .await?;
+        *signalled = moved.to_vec();
+        Ok(())
+    }
+
+    async fn send(&self, value: i64) -> Result<(), String> {
         let reading = v1::Reading {
             name: self.signal.to_string(),
             lowest: value,

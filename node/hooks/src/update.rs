@@ -1,4 +1,5 @@
-//! Parses what a push asks for: one new candidate or evidence ref, or one move of a branch. Everything else is refused.
+//! Parses what a push asks for: one new candidate or evidence ref, one move of a branch, or one new tag. Unless
+//! its refs are unprotected, everything else is refused.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -8,6 +9,8 @@ use redlatch_gate::push::{
     BRANCHES, CANDIDATE_OPTION, CANDIDATES, EVIDENCE, INTENT_OPTION, LOGS, is_like_an_id,
 };
 use redlatch_gate::rules::binding::Move;
+use redlatch_types::records::ProtectionV1;
+use redlatch_types::records::TAGS;
 use redlatch_types::records::Text;
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest};
 
@@ -129,11 +132,12 @@ pub(crate) fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<P
         let client = signed_sender(last.old.as_ref(), options)?;
         return Ok(Push::Log(new, digest, client));
     }
-    if reference.starts_with("refs/tags/") {
+    let is_tag = reference.starts_with(TAGS);
+    if is_tag && (last.old.is_some() || option(options, INTENT_OPTION)?.is_none()) {
         return Err(Refused::Tag);
     }
     let branch = reference
-        .strip_prefix(BRANCHES)
+        .strip_prefix(if is_tag { TAGS } else { BRANCHES })
         .ok_or(Refused::RefNotAllowed)?;
     if branch.split('/').any(is_like_an_id) {
         return Err(Refused::RefLooksLikeObjectId);
@@ -146,6 +150,16 @@ pub(crate) fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<P
         new,
     };
     Ok(Push::Landing(landing, intent))
+}
+
+/// Whether a push changes only refs that none of these protections covers.
+pub(crate) fn is_free(updates: &[Update], protections: &[ProtectionV1]) -> bool {
+    let is_free = |name: &str| {
+        !name.split('/').any(is_like_an_id) && protections.iter().all(|it| !it.covers(name))
+    };
+    !updates.is_empty()
+        && !protections.is_empty()
+        && updates.iter().all(|it| is_free(it.reference.as_str()))
 }
 
 /// The signed statement of the client that creates a candidate or evidence ref.

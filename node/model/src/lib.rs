@@ -12,5 +12,6 @@
 #![forbid(unsafe_code)]
 
 pub mod config;
+pub mod gates;
 pub mod settings;
 pub mod view;

@@ -422,6 +422,12 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
     let repositories = governance.repositories.clone().into_iter();
     let repositories = repositories.map(|(name, url)| RepositoryV1 { name, url });
     Some(v1::GovernanceResponse {
+        relayed_repositories: authority
+            .gates
+            .values()
+            .filter(|it| it.is_relay)
+            .map(|it| it.repository.to_string())
+            .collect(),
         kernel: governance.kernel.to_canonical(),
         constitution: governance.constitution.to_canonical(),
         roster: governance.roster.to_canonical(),

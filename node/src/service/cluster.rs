@@ -11,6 +11,7 @@ use std::time::Duration;
 use redlatch_journal::Authority;
 use redlatch_link::build_id;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_model::gates;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
 use redlatch_raft::membership::Step;
@@ -175,6 +176,8 @@ fn with_state(mut response: v1::ClusterResponse, authority: &Authority) -> v1::C
     let count = |len: usize| u64::try_from(len).unwrap_or(u64::MAX);
     response.stops = view::describe_stops(authority);
     response.rollbacks = view::describe_rollbacks(authority);
+    response.drifts = gates::drifts(authority);
+    response.unsettled = gates::unsettled(authority);
     response.live_intents = count(authority.intents.len());
     response.live_transactions = count(authority.transactions.len());
     if let Some(governance) = &authority.governance {

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use redlatch_link::world;
+use redlatch_model::gates;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
@@ -242,4 +243,19 @@ pub(super) async fn rollbacks<E: Engine>(
         .raft
         .read(|state| view::rollbacks_of(&state.authority, &executor));
     Ok(v1::RollbacksResponse { rollbacks })
+}
+
+/// What the gate of a repository has to do.
+pub(super) async fn gate_work<E: Engine>(
+    context: &NodeContext<E>,
+    request: &v1::GateWorkRequest,
+) -> Result<v1::GateWorkResponse, Status> {
+    let repository = request
+        .repository
+        .parse()
+        .map_err(|_| NoAnswer::Invalid.status("`repository` is not a valid name"))?;
+    read_point(context).await?;
+    Ok(context
+        .raft
+        .read(|state| gates::work(&state.authority, &repository, request)))
 }

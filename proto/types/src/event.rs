@@ -18,11 +18,12 @@ use crate::ids::{
 use crate::records::{
     AbortReason, AdmissionV1, AuthorityDecisionV1, AutonomyActivationReceiptV1,
     AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, CheckJobV1,
-    ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GateReceiptV1, GenesisV1, HumanApprovalV1,
-    HumanDecisionV1, HumanDeclineV1, HumanKeyV1, MissionEventV1, OutcomeKind, OwnerChallengeV1,
-    PolicyDecisionV1, PositiveAuthorityTransactionV1, RecoveryV1, RedLatchReceiptV1, RedScope,
-    RepositoryV1, RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1, SafetyCapabilityV1,
-    SafetyMarkerV1, SealSheetV1, SovereignActionIntentV1, Text,
+    ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GateReceiptV1, GateReportV1, GenesisV1,
+    HumanApprovalV1, HumanDecisionV1, HumanDeclineV1, HumanKeyV1, LandPayload, MissionEventV1,
+    OutcomeKind, OwnerChallengeV1, PolicyDecisionV1, PositiveAuthorityTransactionV1, RecoveryV1,
+    RedLatchReceiptV1, RedScope, RepositoryV1, RollbackOrderV1, RootActV1, RosterV1,
+    SafetyActionIntentV1, SafetyCapabilityV1, SafetyMarkerV1, SealSheetV1, SovereignActionIntentV1,
+    Text,
 };
 use crate::refusal::Refusal;
 use crate::sign::Envelope;
@@ -346,6 +347,12 @@ pub enum Event {
         #[n(1)] Box<GateReceiptV1>,
         #[n(2)] Envelope,
     ),
+    /// A gate has reported what it has seen of its repository.
+    #[n(51)]
+    GateReported(#[n(0)] Box<GateReportV1>, #[n(1)] Envelope),
+    /// Persons have accepted that a ref has moved without its gate.
+    #[n(52)]
+    HeadAdopted(#[n(0)] Box<LandPayload>),
 }
 
 /// Body of [`Event::Authorized`].
@@ -506,6 +513,8 @@ impl Event {
             Event::RepositoryAdded(..) => "repository_added",
             Event::CheckRequested(..) => "check_requested",
             Event::CheckReported(..) => "check_reported",
+            Event::GateReported(..) => "gate_reported",
+            Event::HeadAdopted(..) => "head_adopted",
         }
     }
 
@@ -587,6 +596,7 @@ impl Event {
             | Event::HumanKeyChanged(..)
             | Event::QuorumKeyVoided(..)
             | Event::EffectResolved(..)
+            | Event::HeadAdopted(..)
             | Event::StopPathProven(..)
             | Event::BootCounted(..)
             | Event::ApprovalRecorded(..)
@@ -596,6 +606,7 @@ impl Event {
             | Event::Voided(..)
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
+            | Event::GateReported(..)
             | Event::MissionsRecorded(..) => SigningClass::Record,
         }
     }
@@ -669,6 +680,7 @@ impl Event {
             | Event::GroundsReset(..)
             | Event::FeatureLevelRaised(..)
             | Event::EffectResolved(..)
+            | Event::HeadAdopted(..)
             | Event::StopPathProven(..)
             | Event::RollbackOrdered(..)
             | Event::BootCounted(..)
@@ -679,6 +691,7 @@ impl Event {
             | Event::Voided(..)
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
+            | Event::GateReported(..)
             | Event::MissionsRecorded(..) => return None,
         })
     }

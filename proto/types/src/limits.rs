@@ -182,3 +182,8 @@ pub const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// One day.
 pub const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// The feature level of protected refs, relays and the adoption of a head.
+pub const FORGE_LEVEL: u64 = 9;
+/// Most moved refs in the report of a gate.
+pub const MOVED_REFS_MAX: usize = 32;

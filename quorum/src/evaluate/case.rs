@@ -22,6 +22,8 @@ pub struct Case {
     pub admitted_runners: BTreeSet<PublicKey>,
     /// The checks that the constitution requires of a landing, each with the keys of its runners.
     pub checks: Vec<(CheckV1, BTreeSet<PublicKey>)>,
+    /// Whether the constitution allows submodule entries in a landing's repository.
+    pub allows_submodules: bool,
     /// This verifier's earlier ballots on similar intents.
     pub past: BallotHistory,
     /// A fresh random value. An answer that repeats it cannot be a replay.
@@ -38,6 +40,7 @@ impl Case {
             repository_url: None,
             admitted_runners: BTreeSet::new(),
             checks: Vec::new(),
+            allows_submodules: false,
             past: BallotHistory::default(),
             nonce: Digest::ZERO,
         }

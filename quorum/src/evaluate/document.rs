@@ -11,6 +11,7 @@ use redlatch_types::Bytes;
 use redlatch_types::records::BaseV1;
 use redlatch_types::records::CheckV1;
 use redlatch_types::records::*;
+use redlatch_types::records::{ProtectionV1, PullRequestV1};
 use redlatch_types::time::rfc3339;
 use serde_json::{Map, Value, json};
 
@@ -149,6 +150,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
             base_optional: optional(base),
             waived_checks: list(text),
             redefined_checks: list(text),
+            pull_request_optional: optional(pull_request),
         }
     )
 }
@@ -157,6 +159,7 @@ fn rollback(it: &RollbackPlan) -> Value {
     match it {
         RollbackPlan::MoveRefBack => json!("move_ref_back"),
         RollbackPlan::FreezeRef => json!("freeze_ref"),
+        RollbackPlan::Revert => json!("revert"),
     }
 }
 
@@ -212,6 +215,9 @@ fn payload(it: &ActionPayload) -> Value {
                 cause: text,
             }
         ),
+        ActionPayload::AdoptHead(it) => {
+            json!({ "adopt": payload(&ActionPayload::Land(it.clone())) })
+        }
         ActionPayload::ResolveEffect(it) => fields!(
             it,
             ResolvePayload {
@@ -302,6 +308,7 @@ fn constitution(it: &ConstitutionV1) -> Value {
             relying_parties: list(relying_party),
             mission_refs: list(scope),
             checks: list(check),
+            protections: list(protection),
         }
     )
 }
@@ -312,6 +319,27 @@ fn base(it: &BaseV1) -> Value {
         BaseV1 {
             reference: text,
             head: hex,
+        }
+    )
+}
+
+fn pull_request(it: &PullRequestV1) -> Value {
+    fields!(
+        it,
+        PullRequestV1 {
+            number: text,
+            head: hex,
+        }
+    )
+}
+
+fn protection(it: &ProtectionV1) -> Value {
+    fields!(
+        it,
+        ProtectionV1 {
+            repository: text,
+            ref_prefixes: list(text),
+            allows_submodules: number_or_flag,
         }
     )
 }

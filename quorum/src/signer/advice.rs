@@ -102,10 +102,10 @@ impl<S: Store> Signer<S> {
         let mut nonce = Digest::ZERO;
         self.state.lock().await?.rng.fill_bytes(&mut nonce.0);
         let store = self.store.clone();
-        let checks = Arc::clone(&self.state.lock().await?.checks);
+        let constitution = self.state.lock().await?.constitution.clone();
         let case = world::blocking(move || {
             let case = ballot_history::advice_case(&store, frozen, nonce)?;
-            ballot_history::with_checks(&store, case, &checks)
+            ballot_history::with_rules(&store, case, constitution.as_deref())
         });
         let case = case.await.map_err(|error| self.failed(&error))?;
         let (verifier_id, metrics) = (&self.verifier_id, &self.metrics);

@@ -132,6 +132,7 @@ impl Journal {
             asks_persons_optional: None,
             base_optional: None,
             waived_checks: Vec::new(),
+            pull_request_optional: None,
         };
         let payload = proposal.to_canonical();
         let event_id = EventId(Digest::of(&new));

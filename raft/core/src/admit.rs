@@ -12,10 +12,11 @@ use redlatch_types::limits::{
 use redlatch_types::records::{
     AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1,
     CheckRequestV1, ClockReadingV1, EffectClaimV1, EffectOutcomeV1, FeatureSupportV1,
-    GateReceiptV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1,
-    MissionCommandV1, MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1, ReadbackV1,
-    RejoinV1, RootActV1, RosterV1, RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1,
-    SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1, TestPulseV1, Text, VoteV1, WithdrawalV1,
+    GateReceiptV1, GateReportV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1,
+    MissionAnswerV1, MissionCommandV1, MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1,
+    ReadbackV1, RejoinV1, RootActV1, RosterV1, RunnerEvidence, SafetyActionIntentV1,
+    SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1, TestPulseV1, Text,
+    VoteV1, WithdrawalV1,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
@@ -98,6 +99,8 @@ pub enum Command {
     RequestCheck(Box<ClientCommand<CheckRequestV1>>),
     /// Records the result of a named check.
     ReportCheck(Box<Signed<GateReceiptV1>>),
+    /// A gate says what it has seen of its repository.
+    ReportGate(Box<Signed<GateReportV1>>),
 }
 
 /// A client's command: its signed envelope and the payload that the envelope names.
@@ -338,6 +341,7 @@ impl Command {
             | Command::VerifyMission(..)
             | Command::RequestCheck(..)
             | Command::ReportCheck(..)
+            | Command::ReportGate(..)
             | Command::AnswerMission(..) => false,
         }
     }
@@ -380,6 +384,7 @@ impl Command {
             | Command::RecordDecline(..)
             | Command::VerifyMission(..)
             | Command::ReportCheck(..)
+            | Command::ReportGate(..)
             | Command::AnswerMission(..) => None,
         }
     }
@@ -424,9 +429,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::ReportOutcome(outcome) => Command::ReportOutcome(open(&outcome)?),
         RawCommand::LatchRed(segment) => Command::LatchRed(open_red_segment(&segment)?),
         RawCommand::StoreSafetyIntent(attempt) => Command::StoreSafetyIntent(attempt),
-        RawCommand::PrepareSafety(capability) => {
-            Command::PrepareSafety(Box::new(open(&capability)?))
-        }
+        RawCommand::PrepareSafety(it) => Command::PrepareSafety(Box::new(open(&it)?)),
         RawCommand::ClaimSafety(transaction) => Command::ClaimSafety(transaction),
         RawCommand::FinishSafety(transaction) => Command::FinishSafety(transaction),
         RawCommand::AcknowledgeOutbox(ack) => Command::AcknowledgeOutbox(open(&ack)?),
@@ -468,6 +471,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
             Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
         }
         RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
+        RawCommand::ReportGate(report) => Command::ReportGate(Box::new(open(&report)?)),
         RawCommand::VerifyMission(it) => Command::VerifyMission(Box::new(open_reading(*it)?)),
         RawCommand::AnswerMission(answer) => {
             Command::AnswerMission(Box::new(SignedMissionAnswer::check(*answer)?))

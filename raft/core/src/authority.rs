@@ -12,8 +12,8 @@ use redlatch_types::in_force::RootInForce;
 use redlatch_types::limits::{ADMISSION_LEVEL, APPROVAL_LEVEL, DAY_MS, PROOF_LEVEL};
 use redlatch_types::records::{
     AuthorityDecisionV1, AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    CommitMarkerV1, ConstitutionV1, HumanApprovalV1, HumanKeyV1, OrganismKind, OutcomeKind,
-    OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1, ResourceRef,
+    CommitMarkerV1, ConstitutionV1, GateReportV1, HumanApprovalV1, HumanKeyV1, OrganismKind,
+    OutcomeKind, OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1, ResourceRef,
     RollbackOrderV1, RosterV1, SafetyActionIntentV1, SafetyKernelV1, SovereignActionIntentV1, Text,
     grants_digest,
 };
@@ -94,6 +94,10 @@ pub struct Authority {
     #[n(18)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub checks: BTreeMap<Digest, CheckJob>,
+    /// The last report of each repository's gate. Not encoded if empty.
+    #[n(19)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub gates: BTreeMap<Name, GateReportV1>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

@@ -13,7 +13,8 @@ use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
 use redlatch_types::records::{
     ActionClass, ActorKind, AttestationClass, AutonomyGrantV1, CheckV1, ClientIdentityV1,
     GenesisV1, HumanKeyV1, Mode, ORGANISM_REALM, OrganismKind, PinnedParty, PolicyClauseV1,
-    RelyingPartyV1, ResourceScope, RiskClass, RosterNode, RosterV1, RosterVerifier, Text, Tier,
+    ProtectionV1, RelyingPartyV1, ResourceScope, RiskClass, RosterNode, RosterV1, RosterVerifier,
+    Text, Tier,
 };
 use redlatch_types::{
     AutonomyEpoch, ConstitutionEpoch, Digest, Name, PublicKey, RosterEpoch, SubjectId,
@@ -76,10 +77,15 @@ pub fn genesis(parties: Parties) -> GenesisV1 {
     genesis_at(parties, SERVED_LEVEL)
 }
 
-/// Like [`genesis`], for an organism whose landings must pass these checks.
-pub fn genesis_with_checks(parties: Parties, checks: Vec<CheckV1>) -> GenesisV1 {
+/// Like [`genesis`], for an organism whose landings must pass these checks, and in which these refs are protected.
+pub fn genesis_with(
+    parties: Parties,
+    checks: Vec<CheckV1>,
+    protections: Vec<ProtectionV1>,
+) -> GenesisV1 {
     founding::genesis(Terms {
         checks,
+        protections,
         ..terms(parties, SERVED_LEVEL)
     })
 }
@@ -151,6 +157,7 @@ fn terms(parties: Parties, feature_level: u64) -> Terms {
         policy_clauses: Vec::new(),
         checks: Vec::new(),
         feature_level,
+        protections: Vec::new(),
     }
 }
 

@@ -24,7 +24,7 @@ use crate::authority::{
     Intent, IntentStage, Latch, LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer,
     Resource, Rollback, Transaction, TransactionStage,
 };
-use crate::{checks, intent_index, mission};
+use crate::{checks, gates, intent_index, mission};
 
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
@@ -40,6 +40,8 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::MissionsRecorded(count, origin) => mission::records_confirmed(state, *count, origin),
         Event::CheckRequested(job, origin) => checks::requested(state, &job.request, origin),
         Event::CheckReported(runner, it, envelope) => checks::reported(state, runner, it, envelope),
+        Event::GateReported(report, _) => gates::reported(state, report),
+        Event::HeadAdopted(moved) => gates::adopted(state, moved),
 
         // Answers of persons.
         Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),

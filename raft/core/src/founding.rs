@@ -10,7 +10,8 @@
 use redlatch_types::records::{
     AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION,
     CheckV1, ClientIdentityV1, ConstitutionV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, Mode,
-    OrganismKind, PolicyClauseV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text, grants_digest,
+    OrganismKind, PolicyClauseV1, ProtectionV1, RelyingPartyV1, RosterV1, SafetyKernelV1, Text,
+    grants_digest,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Name, PublicKey};
 
@@ -55,6 +56,8 @@ pub struct Terms {
     pub feature_level: u64,
     /// The checks that landings must pass.
     pub checks: Vec<CheckV1>,
+    /// Which refs are protected, for the repositories in which not all are.
+    pub protections: Vec<ProtectionV1>,
 }
 
 /// Builds the genesis.
@@ -134,6 +137,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         relying_parties: terms.relying_parties.clone(),
         mission_refs: Vec::new(),
         checks: terms.checks.clone(),
+        protections: terms.protections.clone(),
     }
 }
 

@@ -166,6 +166,8 @@ impl IndexKey {
             | Event::BootCounted(..)
             | Event::ApprovalRecorded(..)
             | Event::RepositoryAdded(..)
+            | Event::GateReported(..)
+            | Event::HeadAdopted(..)
             | Event::Refused(..) => Vec::new(),
         }
     }

@@ -40,6 +40,7 @@ pub mod decide;
 pub mod development;
 pub mod evolve;
 pub mod founding;
+mod gates;
 pub mod index;
 mod intent_index;
 pub mod mission;

@@ -242,5 +242,9 @@ redlatch_types::planted_bugs! {
         AnyBaseCounts,
         /// A mission succeeds with checks that passed on another commit than it has landed.
         DeliversUnchecked,
+        /// A landing moves a tag.
+        TagsMove,
+        /// Persons adopt a head, although the journal has another one than they have seen.
+        AnyHeadAdopted,
     }
 }

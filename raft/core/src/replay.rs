@@ -294,6 +294,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
         Event::CheckRequested(_, by) => client_command(RawCommand::RequestCheck, by),
         Event::CheckReported(_, _, receipt) => RawCommand::ReportCheck(receipt.clone()),
+        Event::GateReported(_, report) => RawCommand::ReportGate(report.clone()),
         Event::MissionsRecorded(_, by) => client_command(RawCommand::Mission, by),
         Event::Mission(event) => return cause_of_mission_event(&event.basis),
         Event::StateRoot(root) => return Cause::State(Derived::StateRoot(entry_of(root))),
@@ -318,6 +319,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         | Event::QuorumKeyVoided(..)
         | Event::GroundsReset(..)
         | Event::EffectResolved(..)
+        | Event::HeadAdopted(..)
         | Event::Declined(..) => return Cause::EarlierEvent,
     })
 }

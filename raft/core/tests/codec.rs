@@ -24,6 +24,7 @@ fn leaves() -> BTreeMap<&'static str, Vec<u8>> {
         mission_history(),
         admission_history(),
         check_history(),
+        drift_history(),
     ] {
         for (event, leaf) in world.events.iter().zip(&world.leaves) {
             found.entry(event.word()).or_insert_with(|| leaf.clone());

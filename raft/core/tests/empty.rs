@@ -128,6 +128,9 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
         RawCommand::ReportCheck(_) => {
             RawCommand::ReportCheck(sealed_empty::<GateReceiptV1>(world, GATE))
         }
+        RawCommand::ReportGate(_) => {
+            RawCommand::ReportGate(sealed_empty::<GateReportV1>(world, GATE))
+        }
         RawCommand::VerifyMission(mut reading) => {
             let receipt = sealed_empty::<GateReceiptV1>(world, GATE);
             reading.evidence = RunnerEvidence::Receipt(receipt);
@@ -167,6 +170,7 @@ pub(super) fn empty_of(name: &str) -> Vec<u8> {
         empty_record::<SafetyCapabilityV1>(),
         empty_record::<OutboxAckV1>(),
         empty_record::<GateReceiptV1>(),
+        empty_record::<GateReportV1>(),
         empty_record::<RootActV1>(),
         empty_record::<FeatureSupportV1>(),
         empty_record::<RejoinV1>(),

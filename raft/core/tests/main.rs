@@ -24,6 +24,7 @@ mod explore;
 mod faults;
 mod floors;
 mod founding;
+mod gates;
 mod genesis;
 mod governance;
 mod growth;

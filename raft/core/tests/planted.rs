@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use redlatch_journal::planted::Bug;
 
 use super::{
-    added_pins, admissions, authorize, bindings, boot, checks, deciders, declines, genesis,
+    added_pins, admissions, authorize, bindings, boot, checks, deciders, declines, gates, genesis,
     governance, human, invariants, laws, missions, passkeys, positive, proof, recorded_approvals,
     recovery, red, rollback, root,
 };
@@ -161,10 +161,12 @@ fn noticed_by(bug: Bug) -> fn() {
         Bug::RestoredTooHigh => admissions::restores_a_grant_to_at_most_what_a_reset_has_taken,
         Bug::AgentPicksItsJudge => admissions::persons_decide_a_landing_only_if_no_grant_reaches_it,
         Bug::LandsUnchecked => checks::a_landing_needs_the_passed_receipt_of_its_check_among_its_evidence,
-Bug::RedefinedCheckCounts => checks::persons_decide_if_a_check_is_redefined_or_waived,
-Bug::AnyBaseCounts => checks::a_new_branch_begins_at_a_known_head_that_has_passed_the_same_checks,
-Bug::DeliversUnchecked => missions::delivery::a_command_that_passed_on_another_commit_is_repeated_on_the_landed_one,
-mission_bug => mission_bug_noticed_by(mission_bug),
+        Bug::RedefinedCheckCounts => checks::persons_decide_if_a_check_is_redefined_or_waived,
+        Bug::AnyBaseCounts => checks::a_new_branch_begins_at_a_known_head_that_has_passed_the_same_checks,
+        Bug::DeliversUnchecked => missions::delivery::a_command_that_passed_on_another_commit_is_repeated_on_the_landed_one,
+Bug::TagsMove => gates::a_landing_creates_a_tag_and_moves_no_tag_or_fence,
+        Bug::AnyHeadAdopted => gates::an_adoption_names_both_heads_and_waits_for_open_claims,
+        mission_bug => mission_bug_noticed_by(mission_bug),
     }
 }
 
@@ -329,6 +331,8 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::RedefinedCheckCounts
         | Bug::AnyBaseCounts
         | Bug::DeliversUnchecked
+        | Bug::TagsMove
+        | Bug::AnyHeadAdopted
         | Bug::StopPathUntested => &[],
     }
 }

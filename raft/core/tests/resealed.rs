@@ -232,6 +232,7 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
         | RawCommand::OpenChallenge(e, _)
         | RawCommand::RequestCheck(e, _)
         | RawCommand::Mission(e, _) => vec![(CausalEnvelopeV1::TYPE, e)],
+        RawCommand::ReportGate(e) => vec![(GateReportV1::TYPE, e)],
         RawCommand::ReportCheck(e) => vec![(GateReceiptV1::TYPE, e)],
         RawCommand::VerifyMission(reading) => match &mut reading.evidence {
             RunnerEvidence::Receipt(e) | RunnerEvidence::Failure(e) => {

@@ -14,7 +14,7 @@ use super::world::*;
 
 /// Latches a RED that asks for the rollback plan of `source`, and completes the stop. Returns the
 /// orders.
-fn stop_and_undo(
+pub(super) fn stop_and_undo(
     world: &mut World,
     outbox: &mut Outbox,
     scope: &RedScope,

@@ -39,7 +39,7 @@ pub(super) async fn under_stops(world: &mut World) -> Result<Counts, Failure> {
     let landed_first = land_at_the_same_time(world, &load).await?;
     kill_gate_after_its_claim(world, &parties, &load).await?;
     hold_by_actuator_alone(world, &parties, &load).await?;
-    undo_landing(world, landed_first).await?;
+    undo_landing(world, landed_first, 3).await?;
     let free = land(world, &parties, &load, FREE_AGENT, "last").await?;
     wait_until_landed(world, free).await?;
     wait_until_gate_is_idle(world).await?;
@@ -64,8 +64,12 @@ async fn land_at_the_same_time(
     Ok(first)
 }
 
-/// A RED stops an intent that has landed, and the gate undoes the landing.
-async fn undo_landing(world: &mut World, intent: IntentDigest) -> Result<(), Failure> {
+/// A RED stops an intent that has landed, and the gate undoes the landing. Then `stops` stops are complete.
+pub(super) async fn undo_landing(
+    world: &mut World,
+    intent: IntentDigest,
+    stops: usize,
+) -> Result<(), Failure> {
     raise(world, RedScope::Intent(intent), "red that undoes").await?;
     let is_rollback = |world: &World| {
         let history = world.stage.history();
@@ -77,7 +81,7 @@ async fn undo_landing(world: &mut World, intent: IntentDigest) -> Result<(), Fai
     world
         .until("the ref moves back", STEP_TIMEOUT, is_rollback)
         .await?;
-    wait_for_complete_stops(world, 3).await
+    wait_for_complete_stops(world, stops).await
 }
 
 /// The gate claims an effect and is killed before the ref moves. Then the scope is latched, and the gate

@@ -41,6 +41,7 @@
 //! | `life_across_leaders` | leaders are killed while decisions wait, and each new leader tries to decide again |
 //! | `hostile_coordinator` | the leader's coordinator proposes commands that the journal must refuse |
 //! | `gate_under_stops` | the gate is killed after a claim, hears of stops from one side only, and undoes a landing |
+//! | `late_pushes` | two relays land on a forge whose pushes arrive late, while they are killed and a RED comes |
 //! | `persons_disagree` | persons approve, decline and change their mind while leaders are killed and cut off |
 //! | `missions` | agents take missions to their end while nodes fail, and a RED stops one mission |
 //! | `mission_across_leaders` | the leader is killed after each event of a mission |
@@ -68,6 +69,7 @@ mod persons;
 mod play;
 mod random;
 mod recovery;
+mod relays;
 mod rosters;
 mod upgrades;
 mod withholding_leaders;
@@ -340,6 +342,11 @@ pub const ALL: [Scenario; 45] = [
         name: "gate_under_stops",
         nodes: 3,
         run: |world, _| Box::pin(gates::under_stops(world)),
+    },
+    Scenario {
+        name: "late_pushes",
+        nodes: 3,
+        run: |world, _| Box::pin(relays::late_pushes(world)),
     },
     Scenario {
         name: PERSONS_DISAGREE,

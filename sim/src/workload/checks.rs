@@ -20,7 +20,7 @@ use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
     ActionPayload, ActorKind, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, LandPayload,
-    Text,
+    ProposalV1, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Refusal};
 
@@ -213,13 +213,29 @@ impl Workload {
         evidence: Digest,
         rng: &mut Rng,
     ) -> Result<IntentDigest, Refusal> {
+        let change = |it: &mut ProposalV1| {
+            (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), vec![evidence])
+        };
+        self.freeze_changed(agent, change, rng).await
+    }
+
+    /// An agent freezes the usual landing, after `change` has altered it.
+    ///
+    /// # Errors
+    /// The journal's refusal.
+    pub async fn freeze_changed(
+        &self,
+        agent: u64,
+        change: impl Fn(&mut ProposalV1),
+        rng: &mut Rng,
+    ) -> Result<IntentDigest, Refusal> {
         let organism = &self.stage.organism;
         let command = |now, key| {
             let mut proposal = organism.proposal(agent, now, key);
-            (proposal.payload, proposal.evidence) =
-                (ActionPayload::Land(land.clone()), vec![evidence]);
+
             proposal.applicable_grant_id =
                 self.grant(agent).unwrap_or(proposal.applicable_grant_id);
+            change(&mut proposal);
             organism.propose(agent, now, key, &proposal)
         };
         match self.submit_as(agent, command, rng).await? {

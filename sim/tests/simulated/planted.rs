@@ -102,6 +102,7 @@ planted! {
     nodes_unasked;
     actuator_unasked;
     push_thought_gone;
+    fence_stays;
     subject_unfenced;
     freeze_unseen;
     red_latched_again;

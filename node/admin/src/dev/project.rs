@@ -1,19 +1,21 @@
-//! Makes a development organism for the user's own repository: a gated copy, a named check, and a runner.
+//! Makes a development organism for the user's own repository: a gated copy or a relay, a named check, and a runner.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use clap::Args;
 use redlatch_client::git::Git;
-use redlatch_client::propose::{CHECK_SECONDS, Check, usual_paths};
+use redlatch_client::propose::{CHECK_SECONDS, Check, Protection, usual_paths};
 use redlatch_client::{Failure, environment};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::FileError;
 use redlatch_terminal::output;
 
+use super::FORGE_FILE;
 use crate::found::init::runner::Sandbox;
+use crate::found::init::verifiers::GitHost;
 use crate::found::init::{self, Shape};
 use crate::services::binary;
 
@@ -33,6 +35,21 @@ pub(super) struct Project {
     /// Let the check use the network, for example to install dependencies.
     #[arg(long, requires = "check")]
     network: bool,
+    /// Protect only the refs that begin so, such as main; may be repeated. Default: all branches and tags.
+    #[arg(long, value_name = "PREFIX", requires = "repo")]
+    protect: Vec<String>,
+    /// Make no copy: protect the repository on its forge, and start a relay for it.
+    #[arg(long, requires_all = ["repo", "connect"])]
+    relay: bool,
+    /// File with the token with which relay and verifiers log in to the forge.
+    #[arg(long, value_name = "FILE", requires = "relay")]
+    token_file: Option<PathBuf>,
+    /// PEM file with the authority that issued the forge's certificate. Default: the authorities of the system.
+    #[arg(long, value_name = "PEM", requires = "relay")]
+    authority: Option<PathBuf>,
+    /// The other options of `redlatch gate connect`, such as --admin-token-file FILE.
+    #[arg(last = true, value_name = "OPTIONS", requires = "relay")]
+    connect: Vec<String>,
 }
 
 fn usage(text: impl Into<String>) -> Failure {
@@ -66,15 +83,26 @@ impl Project {
         shape.checks = vec![check.record().map_err(usage)?];
         let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
         shape.sandbox = Some(self.sandbox(command, &absolute));
+        if !self.protect.is_empty() {
+            let protection = Protection {
+                repository: check.repository.clone(),
+                refs: self.protect.clone(),
+                submodules: false,
+            };
+            shape.protections = vec![protection.record().map_err(usage)?];
+        }
+        shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
         init::make(folder, &shape)?;
-        copy(
-            repo,
-            &absolute.join(format!("repositories/{}.git", shape.repository)),
-            folder,
-        )
-        .inspect_err(|_| {
-            let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
-        })?;
+        if !self.relay {
+            copy(
+                repo,
+                &absolute.join(format!("repositories/{}.git", shape.repository)),
+                folder,
+            )
+            .inspect_err(|_| {
+                let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
+            })?;
+        }
         if !check.paths.is_empty() {
             output::note(&format!(
                 "persons decide a landing that changes the check: {}",
@@ -82,6 +110,74 @@ impl Project {
             ));
         }
         Ok(())
+    }
+
+    /// The URL of a repository on a forge, and the verifiers' login there.
+    fn forge(&self, url: &str) -> Result<(String, GitHost), Failure> {
+        let absolute = |it: &Option<PathBuf>| {
+            it.as_deref().map_or(Ok(PathBuf::new()), |it| {
+                it.canonicalize().map_err(FileError::io("find", it))
+            })
+        };
+        let has_login = url
+            .strip_prefix("https://")
+            .and_then(|it| it.split('/').next())
+            .is_some_and(|it| it.contains('@'));
+        let prefix = url
+            .trim_end_matches('/')
+            .rfind('/')
+            .filter(|_| url.contains(':') && !has_login);
+        let prefix = prefix.ok_or_else(|| {
+            usage("with --relay, --repo must be the URL that git clones, without a login")
+        })?;
+        let host = GitHost {
+            prefix: url[..=prefix].to_owned(),
+            token_file: absolute(&self.token_file)?,
+            authority: absolute(&self.authority)?,
+            ..GitHost::default()
+        };
+        Ok((url.to_owned(), host))
+    }
+
+    /// Runs `redlatch gate connect` on this terminal, unless the gate has its forge already.
+    pub(super) async fn connect(&self, folder: &Path) -> Result<(), Failure> {
+        let Some(url) = self
+            .repo
+            .as_ref()
+            .filter(|_| self.relay && !folder.join("clients/gate").join(FORGE_FILE).exists())
+        else {
+            return Ok(());
+        };
+        let mut connect = tokio::process::Command::new(binary("redlatch")?);
+        connect
+            .env_remove("REDLATCH_CONFIG")
+            .arg("--dir")
+            .arg(folder)
+            .args(["gate", "connect", url])
+            .args(&self.connect);
+        let has_command = self
+            .connect
+            .iter()
+            .any(|it| it.starts_with("--token-command"));
+        for (option, file) in [
+            (
+                "--token-file",
+                self.token_file.as_ref().filter(|_| !has_command),
+            ),
+            ("--authority", self.authority.as_ref()),
+        ] {
+            connect.args(file.iter().flat_map(|it| [option.as_ref(), it.as_os_str()]));
+        }
+        match connect
+            .stdout(Stdio::null())
+            .kill_on_drop(true)
+            .status()
+            .await
+        {
+            Ok(status) if status.success() => Ok(()),
+            _ => Err(Failure::new(ExitCode::Error, "the forge is not connected")
+                .hint("remove the cause above, and run this command again")),
+        }
     }
 
     /// Refuses the options for an organism that exists and has no runner service, because they would do nothing.

@@ -104,7 +104,7 @@ static KINDS: [Kind; 7] = [
     Kind {
         file: "gate.toml",
         service: None,
-        reload: Some("systemctl reload 'redlatch-gate@*'"),
+        reload: Some("systemctl reload 'redlatch-gate@*' 'redlatch-relay*'"),
         data: "state",
         roles: &[Role::Gate],
         calls: &[

@@ -256,8 +256,11 @@ fn readiness(facts: &HostFacts) -> Vec<Trouble> {
             vec![trouble(facts, Severity::Broken, what, next)]
         }
         (Some(Readiness::Silent(why)), None) => {
-            let what = format!("`redlatch gate watch` does not run, or does not answer: {why}");
-            let next = "start the unit redlatch-gate@ of this repository";
+            let what = format!(
+                "`redlatch gate watch` or `gate relay` does not run, or does not answer: {why}"
+            );
+            let next =
+                "start the unit redlatch-gate@ of this repository, or redlatch-relay for a forge";
             vec![trouble(facts, Severity::Broken, what, next)]
         }
         (Some(Readiness::Page(page)), _) => page

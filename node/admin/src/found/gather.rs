@@ -23,7 +23,7 @@ use redlatch_types::{Canonical, Name};
 use super::check::{problems, tolerances, warnings};
 use super::enrolment::{self, Enrolment};
 use super::plan::{self, Passkey, Plan, SentinelRules};
-use crate::found::init::stops::{added_branches, branches, own_resources};
+use crate::found::init::stops::{all_refs, own_resources};
 
 /// Validity of new certificates.
 const CERTIFICATE_DAYS: u32 = 365;
@@ -132,8 +132,7 @@ pub(super) fn draft(
     let classes = classes
         .iter()
         .filter(|it| **it != AttestationClass::Software);
-    let mut allowed: Vec<String> = repositories.iter().map(|it| branches(it)).collect();
-    allowed.push(added_branches());
+    let mut allowed = all_refs(repositories.iter().map(String::as_str));
     allowed.extend(own_resources());
     Plan {
         version: plan::VERSION,

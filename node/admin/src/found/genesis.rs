@@ -60,6 +60,7 @@ pub(crate) fn of(
         policy_clauses: Vec::new(),
         feature_level: SERVED_LEVEL,
         checks: Vec::new(),
+        protections: Vec::new(),
     }))
 }
 

@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::answer::CreatedOrganism;
-use redlatch_journal::development::{Parties, genesis_for_benchmarks, genesis_with_checks};
+use redlatch_journal::development::{Parties, genesis_for_benchmarks, genesis_with};
 use redlatch_journal::{EntryId, State};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
@@ -37,7 +37,7 @@ use redlatch_terminal::output::{self, Format};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{CheckV1, GenesisV1, OrganismKind};
+use redlatch_types::records::{CheckV1, GenesisV1, OrganismKind, ProtectionV1};
 use redlatch_types::{Canonical, Envelope, Name, Refusal};
 
 use certificates::Authority;
@@ -84,6 +84,12 @@ pub struct Shape {
     /// If present, the runner is a service with this sandbox, and all clients know the gated repository.
     #[arg(skip)]
     pub(crate) sandbox: Option<runner::Sandbox>,
+    /// Which refs are protected, if not all are.
+    #[arg(skip)]
+    pub(crate) protections: Vec<ProtectionV1>,
+    /// The URL of the repository and the login there, if it is on a forge.
+    #[arg(skip)]
+    pub(crate) forge: Option<(String, verifiers::GitHost)>,
 }
 
 /// Returns the address of a process's host.
@@ -216,7 +222,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
     let parties = parties(&keys, shape);
     let made = match shape.for_benchmarks {
         true => genesis_for_benchmarks(parties),
-        false => genesis_with_checks(parties, shape.checks.clone()),
+        false => genesis_with(parties, shape.checks.clone(), shape.protections.clone()),
     };
     let sealed = Envelope::seal(made.scope(), &keys.root, &made);
     check_genesis(&folder, &sealed)?;
@@ -236,13 +242,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
             pins.push((format!("{role}/{name}"), vec![spki.to_string()]));
         }
     }
-    configs::write(
-        &folder,
-        &made,
-        pins.into_iter().collect(),
-        shape.host_of,
-        shape.sandbox.as_ref(),
-    )?;
+    configs::write(&folder, &made, pins.into_iter().collect(), shape)?;
     for name in ["logs", "run"] {
         file::create_private_folder(&folder.join(name))?;
     }
@@ -376,6 +376,8 @@ impl Default for Shape {
             host_of: None,
             checks: Vec::new(),
             sandbox: None,
+            protections: Vec::new(),
+            forge: None,
         }
     }
 }

@@ -83,6 +83,9 @@ pub struct Install {
     /// File with the private key for these places, if they use ssh.
     #[arg(long, value_name = "FILE")]
     ssh_key: Option<PathBuf>,
+    /// PEM file with the authority that issued their certificates. Default: the authorities of the system.
+    #[arg(long, value_name = "PEM")]
+    authority: Option<PathBuf>,
     /// Also install an admitted gate in this bare repository.
     #[arg(long, value_name = "PATH")]
     repo: Option<PathBuf>,
@@ -124,6 +127,7 @@ impl Install {
                 prefix: format!("{prefix}{end}"),
                 token_file: login(&self.token_file, is_http)?,
                 ssh_key: login(&self.ssh_key, !is_http && prefix.contains(':'))?,
+                authority: login(&self.authority, is_http)?,
             })
         };
         prefixes.into_iter().map(host).collect()
@@ -438,7 +442,9 @@ impl<'a> Installation<'a> {
     fn next_step_after_admission(&self, file: &AdmissionFile) -> String {
         let (folder, role) = (self.folder.display(), self.party.role);
         match role {
-            PartyRole::Gate if self.is_renewal => "systemctl reload 'redlatch-gate@*'".to_owned(),
+            PartyRole::Gate if self.is_renewal => {
+                "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned()
+            }
             PartyRole::Gate if self.arguments.repo.is_some() => {
                 format!(
                     "the hooks are installed; systemctl enable --now redlatch-gate@{}",
@@ -449,7 +455,9 @@ impl<'a> Installation<'a> {
                 )
             }
             PartyRole::Gate => {
-                format!("redlatch --config {folder}/gate.toml gate install --repo PATH")
+                format!(
+                    "redlatch --config {folder}/gate.toml gate install --repo PATH, or for a forge: gate connect URL"
+                )
             }
             PartyRole::Runner if !self.is_renewal => {
                 "systemctl enable --now redlatch-runner".to_owned()
@@ -477,7 +485,7 @@ impl<'a> Installation<'a> {
                 "when the processes of all hosts run: redlatch --config {folder}/client.toml found start {folder}/bundle"
             ),
             PartyRole::Gate => format!(
-                "when the organism has started: redlatch --config {folder}/gate.toml gate install --repo PATH"
+                "when the organism has started: redlatch --config {folder}/gate.toml gate install --repo PATH, or for a forge: gate connect URL"
             ),
             PartyRole::Person => format!(
                 "when the processes of all hosts run: redlatch --config {folder}/client.toml found agree {folder}/bundle"

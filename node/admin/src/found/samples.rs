@@ -14,7 +14,7 @@ use super::enrolment::{self, Enrolment, PartyRole};
 use super::plan::{self, Passkey, Plan, SentinelRules};
 use super::{certificates, genesis};
 use crate::found::init::certificates::{Authority, AuthorityFiles};
-use crate::found::init::stops::{branches, own_resources};
+use crate::found::init::stops::own_resources;
 
 /// When the organism is created: 2026-12-24, in milliseconds since 1970.
 pub(crate) const CREATED_AT: u64 = 1_798_070_400_000;
@@ -96,7 +96,7 @@ pub(crate) fn plan() -> Plan {
         relying_parties: BTreeMap::from([(SITE.to_owned(), vec![format!("https://{SITE}")])]),
         builds: BTreeMap::new(),
         sentinel: SentinelRules {
-            allowed: [&[branches("shop")][..], &own_resources()].concat(),
+            allowed: [&["shop:refs/heads/".to_owned()][..], &own_resources()].concat(),
             forbidden: Vec::new(),
         },
         parties: parties

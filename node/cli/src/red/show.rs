@@ -10,7 +10,11 @@ pub(super) fn text(stop: &Stop) -> String {
         view_text(&stop.latches, "journal", |it| latches_text(it)),
         view_text(&stop.hold, "actuator", hold_text),
     ];
-    parts.join("\n")
+    let unsettled = stop
+        .unsettled
+        .iter()
+        .map(|it| format!("unsettled push: {}\n", redlatch_client::escape::line(it)));
+    parts.join("\n") + &unsettled.collect::<String>()
 }
 
 fn view_text<T>(view: &View<T>, who: &str, text: impl FnOnce(&T) -> String) -> String {

@@ -110,6 +110,12 @@ pub struct Status {
     pub hints: Vec<String>,
     /// Repositories without a named check. A receipt for any command counts there.
     pub unchecked_repositories: Vec<String>,
+    /// Where a repository differs from the journal, or may come to differ.
+    #[serde(default)]
+    pub drifts: Vec<Drift>,
+    /// The pushes that a gate has claimed, and whose outcome it has not reported.
+    #[serde(default)]
+    pub unsettled: Vec<String>,
 }
 
 /// Whether a verifier answers.
@@ -235,4 +241,13 @@ pub struct RejoinedNode {
     pub number: Decimal,
     pub seat: String,
     pub roster_epoch: Decimal,
+}
+
+/// What a gate has reported about its repository.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Drift {
+    pub repository: String,
+    /// `moved`, `weakened` or `unknown`.
+    pub kind: String,
+    pub text: String,
 }

@@ -268,6 +268,17 @@ pub enum EventView {
         runner: String,
         verdict: String,
     },
+    GateReported {
+        repository: String,
+        is_relay: bool,
+        moved: Vec<String>,
+        weakness: String,
+        unknown: String,
+    },
+    HeadAdopted {
+        resource: String,
+        head: String,
+    },
     /// This build cannot read the leaf. It has no fields.
     #[serde(rename = "unknown to this build")]
     Unknown,

@@ -47,8 +47,8 @@ pub use chaos::{
 };
 pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
-    AskedVerifier, Certificate, CreatedOrganism, FoundingAnswer, NewNode, Node, PendingRollback,
-    Pinned, Pins, Process, RejoinedNode, Running, Serving, State, Status,
+    AskedVerifier, Certificate, CreatedOrganism, Drift, FoundingAnswer, NewNode, Node,
+    PendingRollback, Pinned, Pins, Process, RejoinedNode, Running, Serving, State, Status,
 };
 pub use event::{EventView, Leaf};
 pub use failure::{Failed, FailureView};

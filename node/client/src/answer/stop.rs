@@ -26,6 +26,9 @@ pub struct Stop {
     pub outbox: View<Outbox>,
     pub latches: View<Vec<Latch>>,
     pub hold: View<Hold>,
+    /// The pushes that a gate has claimed, and whose outcome it has not reported. Empty if no node answers.
+    #[serde(default)]
+    pub unsettled: Vec<String>,
 }
 
 /// The answer of one source, or why it did not answer.

@@ -324,13 +324,15 @@ structures! {
     Status {
         organism, organism_name, development, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
-        rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints, unchecked_repositories
+        rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints, unchecked_repositories,
+        drifts, unsettled
     }
     CommitChecks { repository, commit, tries, is_cut }
     CheckTry { check, number, state, runner, findings, log_digest }
     CheckLog { log_digest, log }
     Certificate { holder, expires_at_ms, note }
-    Stop { outbox, latches, hold }
+    Stop { outbox, latches, hold, unsettled }
+    Drift { repository, kind, text }
     PendingRollback { latch, intent, resource, state }
     Submitted { result, intent, event_id, position, term, index }
     Proposed { intent, decided_by, event_id }
@@ -455,6 +457,8 @@ variants! {
     RepositoryAdded { repository, url }
     CheckRequested { job, repository, check, commit }
     CheckReported { job, runner, verdict }
+    GateReported { repository, is_relay, moved, weakness, unknown }
+    HeadAdopted { resource, head }
     Unknown {}
 }
 

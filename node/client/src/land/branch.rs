@@ -4,7 +4,7 @@ use redlatch_gate::push::{BRANCHES, is_like_an_id};
 use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::Refusal;
-use redlatch_types::records::{GitRef, Text};
+use redlatch_types::records::{GitRef, TAGS, Text};
 
 use super::Plan;
 use crate::client::Client;
@@ -17,7 +17,7 @@ use crate::push;
 /// A part of the cause if journal and repository disagree, as they do for a moment during each landing.
 const IN_THE_JOURNAL: &str = "in the journal, but";
 
-/// The full name of the branch in `--ref`.
+/// The full name of the branch or tag in `--ref`.
 ///
 /// # Errors
 /// [`Failure`] if it is no valid name of a branch.
@@ -27,7 +27,9 @@ pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
             .hint("name a branch, such as main or refs/heads/main")
     };
     let name = Text::new(&git::full_ref(typed)).map_err(|error| usage(error.to_string()))?;
-    let short = name.as_str().strip_prefix(BRANCHES);
+    let short = [BRANCHES, TAGS]
+        .iter()
+        .find_map(|it| name.as_str().strip_prefix(it));
     let is_branch = short.is_some_and(|it| it != "HEAD" && !it.split('/').any(is_like_an_id))
         && git.run(&["check-ref-format", name.as_str()]).is_ok();
     match is_branch {
@@ -47,7 +49,7 @@ pub(super) async fn state(
     let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
     let state = state.await?;
     let current_head = push::remote_head(git, remote, branch.reference.as_str(), format)?;
-    let head = head(&state, current_head.as_ref())?;
+    let head = head(&state, current_head.as_ref(), &branch.reference)?;
     if state.reserved_by.is_some() {
         // Otherwise only PREPARE would show it.
         client.report(Progress::BranchReserved);
@@ -59,6 +61,7 @@ pub(super) async fn state(
 fn head(
     resource_state: &v1::ResourceResponse,
     current_head: Option<&ObjectId>,
+    reference: &Text,
 ) -> Result<Vec<u8>, Failure> {
     let current_head = current_head.map_or(Vec::new(), |id| id.bytes().to_vec());
     match &resource_state.head {
@@ -70,15 +73,11 @@ fn head(
                 hex_or_nothing(&current_head)
             );
             let hint = match resource_state.reserved_by {
-                Some(_) => {
-                    "another landing has just moved the branch: rebase on it, and land again; if this repeats, run \
-                     redlatch gate reconcile on the repository's host"
-                }
-                None => {
-                    "check --repo; if the branch moved without its gate, move it back on the repository's host, and \
-                     run redlatch gate reconcile there"
-                }
-            };
+ Some(_) => "another landing has just moved the branch: rebase on it, and land again; if this repeats, run \
+                    redlatch gate reconcile on the repository's host".to_owned(),
+ None => format!("check --repo; if the branch moved without its gate, persons can accept that: an operator runs \
+                    redlatch propose adopt {reference} in a clone"),
+};
             Err(Failure::of_refusal(Refusal::StaleHead, text).hint(hint))
         }
         _ => Ok(current_head),
@@ -104,6 +103,14 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
     };
     if head == *commit {
         return Err(Cause::over(Refusal::UnlandableCandidate, ALREADY_LANDED).failure());
+    }
+    if plan.land.resource.is_tag() {
+        return Err(Cause::over(
+            Refusal::UnlandableCandidate,
+            "the tag exists, and a tag never moves",
+        )
+        .failure()
+        .hint("choose another name"));
     }
     let has_head = git.resolve(&head.to_string(), plan.format).is_ok();
     if has_head && git.is_ancestor(&head, commit)? {

@@ -85,6 +85,7 @@ pub(super) async fn collect(
         land: plan.land.clone(),
         base_optional: base.clone(),
         definition_digest: check.digest(),
+        pull_request_optional: plan.pull_request.clone(),
     };
     let unwaived = required
         .into_iter()

@@ -201,6 +201,7 @@ impl<'a> Proposer<'a> {
         proposal.evidence.dedup();
         proposal.base_optional = self.checked.base.clone();
         proposal.waived_checks = plan.waived.clone();
+        proposal.pull_request_optional = plan.pull_request.clone();
         if plan.ask {
             self.ask_persons(&mut proposal, now)?;
         }
@@ -412,7 +413,7 @@ mod tests {
     #[test]
     fn sends_only_the_receipts_among_the_evidence() {
         let evidence = |receipt: Option<&[u8]>| Evidence {
-            unpushed: None,
+            bytes: Vec::new(),
             digest: Digest::ZERO,
             receipt: receipt.map(<[u8]>::to_vec),
         };

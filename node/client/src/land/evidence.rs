@@ -24,8 +24,8 @@ const EVIDENCE_HINT: &str =
 
 /// A file that is valid evidence for the commit.
 pub(super) struct Evidence {
-    /// The content. `None` if a runner has pushed it to the gate already.
-    pub(super) unpushed: Option<Vec<u8>>,
+    /// The content.
+    pub(super) bytes: Vec<u8>,
     /// SHA-256 of the file. The intent names the evidence by it.
     pub(super) digest: Digest,
     /// The content of a gate receipt, which a policy may require. `None` for an attestation.
@@ -36,7 +36,7 @@ impl Evidence {
     /// The receipt of a named check.
     pub(super) fn of_runner(receipt: Vec<u8>) -> Evidence {
         Evidence {
-            unpushed: None,
+            bytes: receipt.clone(),
             digest: Digest::of(&receipt),
             receipt: Some(receipt),
         }
@@ -62,7 +62,7 @@ pub(super) fn read(
             };
             checked.map_err(|fault| fault.into_failure(path))?;
             Ok(Evidence {
-                unpushed: Some(bytes.clone()),
+                bytes: bytes.clone(),
                 digest: Digest::of(&bytes),
                 receipt: is_receipt.then_some(bytes),
             })

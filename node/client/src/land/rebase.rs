@@ -28,6 +28,29 @@ pub(super) fn on_branch(
     let Some(head) = push::remote_head(git, remote, reference, format)? else {
         return Ok(None);
     };
+    fetch(git, remote, reference, &head, format)?;
+    if git.is_ancestor(&head, commit)? || git.is_ancestor(commit, &head)? {
+        return Ok(None);
+    }
+    let folder = tempfile::tempdir().map_err(GitError::Start)?;
+    let own = workplace(git, folder.path(), commit, format)?;
+    let (onto, from) = (head.to_string(), commit.to_string());
+    own.run(&["checkout", "-q", "--detach", &from])?;
+    let hint = format!("run git rebase {onto}, resolve the conflicts, and run redlatch land again");
+    own.run(&["rebase", "-q", &onto])
+        .map_err(|error| conflict(&own, error, reference, hint))?;
+    let rebased = own.resolve("HEAD", format)?;
+    Ok(Some((head, rebased)))
+}
+
+/// Fetches a ref unless the source repository has its commit. No ref of the source changes.
+pub(crate) fn fetch(
+    git: &Git,
+    remote: &str,
+    reference: &str,
+    head: &ObjectId,
+    format: ObjectFormat,
+) -> Result<(), GitError> {
     if git.resolve(&head.to_string(), format).is_err() {
         let options = [
             "fetch",
@@ -41,43 +64,37 @@ pub(super) fn on_branch(
         git.for_remote()
             .run(&[&options[..], &[remote, reference]].concat())?;
     }
-    if git.is_ancestor(&head, commit)? || git.is_ancestor(commit, &head)? {
-        return Ok(None);
+    Ok(())
+}
+
+/// The failure of a rebase or merge, with the files in conflict if there are any.
+pub(super) fn conflict(own: &Git, error: GitError, reference: &str, hint: String) -> Failure {
+    let listed = own
+        .run(&["diff", "--name-only", "--diff-filter=U", "-z"])
+        .unwrap_or_default();
+    let listed = String::from_utf8_lossy(&listed);
+    let files: Vec<String> = listed
+        .split_terminator('\0')
+        .map(|it| escape::value(it).to_string())
+        .collect();
+    if files.is_empty() {
+        return error.into();
     }
-    let folder = tempfile::tempdir().map_err(GitError::Start)?;
-    let own = workplace(git, folder.path(), commit, format)?;
-    let (onto, from) = (head.to_string(), commit.to_string());
-    own.run(&["checkout", "-q", "--detach", &from])?;
-    if let Err(error) = own.run(&["rebase", "-q", &onto]) {
-        let listed = own.run(&["diff", "--name-only", "--diff-filter=U", "-z"])?;
-        let listed = String::from_utf8_lossy(&listed);
-        let files: Vec<String> = listed
-            .split_terminator('\0')
-            .map(|it| escape::value(it).to_string())
-            .collect();
-        if files.is_empty() {
-            return Err(error.into());
-        }
-        let more = if files.len() > NAMED_MAX {
-            ", and more"
-        } else {
-            ""
-        };
-        let named = files[..files.len().min(NAMED_MAX)].join(", ");
-        let text = format!(
-            "refused: {}: the commit conflicts with {reference} in {named}{more}",
-            Refusal::StaleHead.code()
-        );
-        return Err(Failure::new(ExitCode::Refused, text).hint(format!(
-            "run git rebase {onto}, resolve the conflicts, and run redlatch land again"
-        )));
-    }
-    let rebased = own.resolve("HEAD", format)?;
-    Ok(Some((head, rebased)))
+    let more = if files.len() > NAMED_MAX {
+        ", and more"
+    } else {
+        ""
+    };
+    let named = files[..files.len().min(NAMED_MAX)].join(", ");
+    let text = format!(
+        "refused: {}: the commit conflicts with {reference} in {named}{more}",
+        Refusal::StaleHead.code()
+    );
+    Failure::new(ExitCode::Refused, text).hint(hint)
 }
 
 /// An empty repository in `folder` that has the objects of the source, and commits as the commit's committer.
-fn workplace(
+pub(super) fn workplace(
     source: &Git,
     folder: &Path,
     commit: &ObjectId,

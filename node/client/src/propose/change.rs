@@ -8,6 +8,7 @@ use redlatch_types::{Bytes, GrantId, HumanKeyId, Name, SubjectId};
 use super::check::Check;
 use super::grants::{Renewal, Restoration};
 use super::parse;
+use super::refs::{Adoption, Protection};
 use super::subject::Subject;
 use super::verifiers::Replace;
 use crate::client::request::Content;
@@ -53,6 +54,10 @@ pub enum Change {
     Constitution(PathBuf),
     /// Add a named check to the constitution, or replace the one of its name. Without a command, remove it.
     Check(Check),
+    /// Decide which refs of a repository are protected.
+    Protect(Protection),
+    /// Accept the present head of a ref that has moved without its gate.
+    Adopt(Adoption),
     /// Reopen what a stop or an act of the root has frozen.
     Reset {
         /// What went wrong, and how it was repaired.
@@ -128,6 +133,8 @@ impl Change {
         match self {
             Change::RenewGrant(_) => Some("a renewal"),
             Change::Check(_) => Some("a named check"),
+            Change::Protect(_) => Some("a choice of protected refs"),
+            Change::Adopt(_) => Some("an adoption"),
             Change::RestoreGrants(_) => Some("a restoration"),
             Change::ScopeSubject(..) => Some("a change of scopes without a new key"),
             Change::PromoteGrant(it) => it.daily_budget.map(|_| "a daily budget"),
@@ -152,6 +159,10 @@ impl Change {
                 .text("grant", grant)
                 .text("tier", tier),
             Change::Check(it) => it.content(),
+            Change::Protect(it) => it.content(),
+            Change::Adopt(it) => of("propose adopt")
+                .text("ref", &it.reference)
+                .texts("repository", it.repository.as_slice()),
             Change::RenewGrant(it) => it.content(),
             Change::RestoreGrants(it) => it.content(),
             Change::ScopeSubject(subject, scopes) => of("propose subject scopes")

@@ -132,17 +132,10 @@ pub(super) fn amended(
     in_force: &InForce,
     now: u64,
 ) -> Result<ConstitutionV1, Failure> {
-    let mut check = check.clone();
-    if check.repository.is_empty() {
-        check.repository = match &in_force.gated_repositories()[..] {
-            [only] => only.to_string(),
-            _ => {
-                return Err(usage(
-                    "the organism does not have exactly one repository: name one with --repository",
-                ));
-            }
-        };
-    }
+    let mut check = Check {
+        repository: in_force.named_repository(&check.repository)?,
+        ..check.clone()
+    };
     let mut next = ConstitutionV1 {
         old_runtime_approval_digest: Digest::ZERO,
         effective_at: now,

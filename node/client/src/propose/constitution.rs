@@ -17,8 +17,10 @@ use serde::{Deserialize, Serialize};
 
 use super::check::Check;
 use super::parse;
+use super::refs::Protection;
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::in_force::InForce;
 use crate::progress::Reporter;
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +47,8 @@ struct Edited {
     policy_clauses: Vec<Clause>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Check>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    protections: Vec<Protection>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,17 +90,22 @@ impl Client {
 /// [`Failure`] that names the invalid value.
 pub(super) fn edited(
     path: &Path,
-    current: &ConstitutionV1,
+    in_force: &InForce,
     now: u64,
     reporter: &Reporter,
 ) -> Result<ConstitutionV1, Failure> {
+    let current = &in_force.constitution;
     let usage = |what: String| Failure::new(ExitCode::Usage, format!("{}: {what}", path.display()));
     let edited: Edited = config::load(&Sources::none().file(path))?;
     let next = edited.apply(current, now).map_err(usage)?;
+    if (&next.checks, &next.protections) != (&current.checks, &current.protections) {
+        in_force.check_admission_level("a named check or a choice of protected refs")?;
+    }
+    super::check::check_usable(&next.checks, in_force).map_err(usage)?;
     // A prefix that is already in force must not block another amendment.
-    let in_force = flaws(current);
+    let known = flaws(current);
     for flaw in flaws(&next) {
-        if !in_force.contains(&flaw) {
+        if !known.contains(&flaw) {
             return Err(usage(flaw));
         }
         reporter.notice(format!("warning: {flaw}"));
@@ -150,6 +159,11 @@ impl Edited {
                 .collect(),
             mission_refs: scopes_of(&constitution.mission_refs),
             checks: constitution.checks.iter().map(Check::of).collect(),
+            protections: constitution
+                .protections
+                .iter()
+                .map(Protection::of)
+                .collect(),
         }
     }
 
@@ -180,6 +194,13 @@ impl Edited {
             .iter()
             .map(Check::record)
             .collect::<Result<_, _>>()?;
+        next.protections = self
+            .protections
+            .iter()
+            .map(Protection::record)
+            .collect::<Result<_, _>>()?;
+        next.protections
+            .sort_by(|a, b| a.repository.cmp(&b.repository));
         Ok(next)
     }
 }
@@ -269,6 +290,14 @@ mod tests {
 
     use super::*;
 
+    fn in_force(constitution: &ConstitutionV1) -> InForce {
+        let first = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        InForce {
+            constitution: constitution.clone(),
+            ..first
+        }
+    }
+
     fn current() -> ConstitutionV1 {
         let made = redlatch_kit::genesis_of_init();
         made.constitution
@@ -281,7 +310,7 @@ mod tests {
         let file = folder.path().join("constitution.toml");
         let printed = config::print(&Edited::of(&current)).expect("printed");
         file::create_file(&file, printed.as_bytes(), Access::Public).expect("written");
-        let next = edited(&file, &current, 7, &Reporter::default()).expect("read");
+        let next = edited(&file, &in_force(&current), 7, &Reporter::default()).expect("read");
         assert_eq!(next.constitution_epoch, current.constitution_epoch.next());
         assert_eq!(next.previous_constitution_digest, current.digest());
         assert_eq!(Edited::of(&next), Edited::of(&current));
@@ -299,7 +328,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
         file::create_file(&file, printed.as_bytes(), Access::Public).expect("written");
-        let next = super::edited(&file, &current, 0, &Reporter::default()).expect("read");
+        let next =
+            super::edited(&file, &in_force(&current), 0, &Reporter::default()).expect("read");
         assert_eq!(Edited::of(&next).relying_parties, edited.relying_parties);
     }
 
@@ -333,13 +363,13 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
         std::fs::write(&file, config::print(&typed).expect("printed")).expect("written");
-        let failure =
-            edited(&file, &current, 0, &Reporter::default()).expect_err("it reserves nothing");
+        let failure = edited(&file, &in_force(&current), 0, &Reporter::default())
+            .expect_err("it reserves nothing");
         assert!(
             failure.text.ends_with("write \"demo:refs/heads/main\""),
             "{failure}"
         );
         let flawed = typed.apply(&current, 0).expect("read");
-        edited(&file, &flawed, 0, &Reporter::default()).expect("only a warning");
+        edited(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only a warning");
     }
 }

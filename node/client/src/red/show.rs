@@ -30,7 +30,12 @@ impl Client {
     pub async fn stops(&self) -> Result<Stop, Failure> {
         let client = &self.for_call().await?;
         // Each part gets the full deadline, so one that does not answer hides no other.
-        let (outbox, latches, hold) = tokio::join!(outbox(client), latches(client), hold(client));
+        let (outbox, latches, hold, status) = tokio::join!(
+            outbox(client),
+            latches(client),
+            hold(client),
+            crate::status::of_nodes(client)
+        );
         // If all parts fail and one of them refuses the caller, report the refusal.
         let failures = [
             outbox.as_ref().err(),
@@ -47,6 +52,7 @@ impl Client {
             outbox: view(outbox),
             latches: view(latches),
             hold: view(hold),
+            unsettled: status.map(|it| it.unsettled).unwrap_or_default(),
         })
     }
 }

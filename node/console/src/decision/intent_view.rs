@@ -36,6 +36,9 @@ pub(super) async fn page_of(
     let live = live_intent(&client, digest).await;
     let (change, is_readable) = match &intent.payload {
         ActionPayload::Land(land) => change_view::section(context, &intent, land).await,
+        ActionPayload::AdoptHead(moved) if !moved.new.0.is_empty() => {
+            change_view::section(context, &intent, moved).await
+        }
         ActionPayload::ConstitutionAmend(_) => {
             let in_force = client.in_force().await?;
             (amendment(&intent, &digest, &in_force.constitution), true)
@@ -107,6 +110,10 @@ fn undoing(intent: &SovereignActionIntentV1) -> String {
         (true, RollbackPlan::MoveRefBack) => format!(
             "a stop with rollback lets {executor} move the branch back; if the branch has moved since, it is frozen, \
              and persons decide"
+        ),
+        (true, RollbackPlan::Revert) => format!(
+            "a stop with rollback lets {executor} add a commit with the old files, and the history keeps this one; if the \
+             files have changed since, the branch is frozen, and persons decide"
         ),
         (true, RollbackPlan::FreezeRef) => format!(
             "not by itself: a stop with rollback closes the resource, and {executor} or persons undo the effect by hand"

@@ -191,6 +191,7 @@ pub(crate) mod tests {
             base_optional: None,
             redefined_checks: Vec::new(),
             waived_checks: Vec::new(),
+            pull_request_optional: None,
         }
     }
 

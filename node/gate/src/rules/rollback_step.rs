@@ -25,8 +25,12 @@ pub fn rollback_step(order: &RollbackOrderV1, head: &[u8]) -> RollbackStep {
     }
     match order.plan {
         RollbackPlan::MoveRefBack if head == order.new.0 => RollbackStep::MoveBack,
+        // A forge deletes no protected branch.
+        RollbackPlan::Revert if head == order.new.0 && !order.old.0.is_empty() => {
+            RollbackStep::MoveBack
+        }
         // Either the ref has moved on, or the plan leaves it to people.
-        RollbackPlan::MoveRefBack | RollbackPlan::FreezeRef => {
+        RollbackPlan::MoveRefBack | RollbackPlan::Revert | RollbackPlan::FreezeRef => {
             RollbackStep::Ended(OutcomeKind::Failed)
         }
     }
@@ -37,10 +41,16 @@ pub fn rollback_step(order: &RollbackOrderV1, head: &[u8]) -> RollbackStep {
 pub fn reason(order: &RollbackOrderV1, outcome: OutcomeKind, head: &[u8]) -> String {
     let landed = hex::encode(&order.new.0);
     match outcome {
+        OutcomeKind::Done if head != order.old.0 => {
+            "the ref has the same files as before the landing".to_owned()
+        }
         OutcomeKind::Done => "the ref has the same commit as before the landing".to_owned(),
         OutcomeKind::OutcomeUnknown => "the ref is a symbolic ref; it is frozen".to_owned(),
         OutcomeKind::Failed if head == order.new.0 => {
-            "the rollback plan `freeze_ref` does not move the ref; it is frozen".to_owned()
+            format!(
+                "the rollback plan `{}` does not move the ref; it is frozen",
+                order.plan.word()
+            )
         }
         OutcomeKind::Failed if head.is_empty() => {
             format!("the ref was deleted after it had moved to {landed}; it is frozen")

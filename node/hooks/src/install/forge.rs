@@ -1,4 +1,4 @@
-//! Recognises a repository that a forge manages. The gate cannot protect such a repository.
+//! Recognises a repository that a forge manages. Hooks cannot protect such a repository: it needs a relay.
 //!
 //! A forge renames and deletes branches without a push, so no hook of the gate is asked. Its own protection of branches
 //! runs in the hooks that the gate would replace.
@@ -36,13 +36,12 @@ pub(super) fn refuse(repository: &Path) -> Result<(), Failure> {
         return Ok(());
     };
     let text = format!(
-        "{forge} manages {}, and the gate cannot protect it: the forge's pages and API change branches without \
+        "{forge} manages {}, and hooks cannot protect it: the forge's pages and API change branches without \
          asking the gate, even during a RED",
         repository.display()
     );
     Err(Failure::new(ExitCode::Usage, text).hint(
-        "keep the forge's hooks, because they enforce its own protection. Make a repository outside the forge with \
-         git clone --bare, install the gate there, and let the forge mirror it",
+        "keep the forge's hooks, and protect the repository with a relay: redlatch gate connect --help",
     ))
 }
 

@@ -121,7 +121,12 @@ impl HttpService {
         body: Vec<u8>,
         check: impl FnOnce(&response::Parts) -> Result<(), String>,
     ) -> Result<Response<Vec<u8>>, HttpError> {
-        read_whole(self.post(&[], body).await?, check).await
+        read_whole(
+            self.send(Method::POST, &[], body).await?,
+            BODY_BYTES_MAX,
+            check,
+        )
+        .await
     }
 
     /// Posts JSON with additional headers, and reads the whole answer, whatever its status is.
@@ -133,7 +138,7 @@ impl HttpService {
         headers: &[(&'static str, String)],
         body: Vec<u8>,
     ) -> Result<Response<Vec<u8>>, HttpError> {
-        read_whole(self.post(headers, body).await?, |_| Ok(())).await
+        self.call(Method::POST, headers, body, BODY_BYTES_MAX).await
     }
 
     /// Posts JSON with additional headers. Returns the status of the answer, and does not read its body.
@@ -145,7 +150,7 @@ impl HttpService {
         headers: &[(&'static str, String)],
         body: Vec<u8>,
     ) -> Result<StatusCode, HttpError> {
-        Ok(self.post(headers, body).await?.status())
+        Ok(self.send(Method::POST, headers, body).await?.status())
     }
 
     /// Reads the whole answer to a GET request, whatever its status is.
@@ -154,15 +159,33 @@ impl HttpService {
     /// [`HttpError`].
     pub async fn get(&self) -> Result<Response<Vec<u8>>, HttpError> {
         let response = self.request(Method::GET)?.send().await?;
-        read_whole(response.into(), |_| Ok(())).await
+        read_whole(response.into(), BODY_BYTES_MAX, |_| Ok(())).await
     }
 
-    async fn post(
+    /// Like [`HttpService::exchange`], with another method, and another limit for the body of the answer.
+    ///
+    /// # Errors
+    /// [`HttpError`].
+    pub async fn call(
         &self,
+        method: Method,
+        headers: &[(&'static str, String)],
+        body: Vec<u8>,
+        bytes_max: usize,
+    ) -> Result<Response<Vec<u8>>, HttpError> {
+        read_whole(self.send(method, headers, body).await?, bytes_max, |_| {
+            Ok(())
+        })
+        .await
+    }
+
+    async fn send(
+        &self,
+        method: Method,
         headers: &[(&'static str, String)],
         body: Vec<u8>,
     ) -> Result<Response<Body>, HttpError> {
-        let mut request = self.request(Method::POST)?;
+        let mut request = self.request(method)?;
         for (name, value) in headers {
             request = request.header(*name, value);
         }
@@ -232,13 +255,14 @@ fn parse(text: &str, scheme: &str) -> Result<Uri, String> {
 
 async fn read_whole(
     response: Response<Body>,
+    limit: usize,
     check: impl FnOnce(&response::Parts) -> Result<(), String>,
 ) -> Result<Response<Vec<u8>>, HttpError> {
     let (head, body) = response.into_parts();
     check_head(&head)
         .and_then(|()| check(&head))
         .map_err(HttpError::NoAnswer)?;
-    let limit = BODY_BYTES_MAX;
+
     match Limited::new(body, limit).collect().await {
         Ok(body) => Ok(Response::from_parts(head, body.to_bytes().to_vec())),
         Err(fault) if fault.is::<LengthLimitError>() => Err(HttpError::TooLarge { limit }),

@@ -20,15 +20,44 @@ impl Nodes {
         node: &str,
         deadline: Duration,
     ) -> Result<Vec<ClientIdentityV1>, CallError> {
-        let peer = self.peer(node)?;
-        let mut client = peer.client.clone();
-        let request = v1::GovernanceRequest {};
-        let outcome = call(deadline, request, async |it| client.governance(it).await).await;
-        let shown = outcome.read()?.subjects;
+        let (peer, shown) = (
+            self.peer(node)?,
+            self.governance_of(node, deadline).await?.subjects,
+        );
         let subjects = shown
             .iter()
             .map(|it| ClientIdentityV1::from_canonical(it))
             .collect::<Result<_, NotCanonical>>();
         subjects.map_err(|fault| misbehaved(peer, &fault))
+    }
+
+    /// Asks one node for the rules and parties in force.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn governance_of(
+        &self,
+        node: &str,
+        deadline: Duration,
+    ) -> Result<v1::GovernanceResponse, CallError> {
+        let mut client = self.peer(node)?.client.clone();
+        call(deadline, v1::GovernanceRequest {}, async |it| {
+            client.governance(it).await
+        })
+        .await
+        .read()
+    }
+
+    /// Asks any node what the gate of a repository has to do, unproven.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn gate_work(
+        &self,
+        request: v1::GateWorkRequest,
+        time_left: Duration,
+    ) -> Result<v1::GateWorkResponse, CallError> {
+        let ask = async |client: &mut super::Client, it| client.gate_work(it).await;
+        Ok(self.ask(request, time_left, ask).await?.1)
     }
 }

@@ -111,6 +111,9 @@ pub enum Accepted {
     /// The job with this id has its result.
     #[n(32)]
     CheckReported(#[n(0)] Digest),
+    /// The journal has the report with this digest.
+    #[n(33)]
+    GateReported(#[n(0)] Digest),
 }
 
 /// The reply to a command: its outcome, or why nothing happened.

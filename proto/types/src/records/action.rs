@@ -36,7 +36,7 @@ use crate::ids::{
 /// name.
 pub const ORGANISM_REALM: &str = "organism";
 
-/// The content of an action. There is one variant for each class.
+/// The content of an action. Each variant belongs to one class.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum ActionPayload {
     /// Move a ref of a repository to a candidate commit.
@@ -81,6 +81,9 @@ pub enum ActionPayload {
     /// Record how a claimed effect ended, if its executor could not determine it.
     #[n(14)]
     ResolveEffect(#[n(0)] ResolvePayload),
+    /// Accept that a ref has moved without its gate, from `old` to `new`. `new` is empty if the ref is gone.
+    #[n(15)]
+    AdoptHead(#[n(0)] LandPayload),
 }
 
 /// Payload of `land`: moves one ref from `old` to `new`.
@@ -382,7 +385,9 @@ impl ActionPayload {
             ActionPayload::KeyChange(_) => ActionClass::KeyChange,
             ActionPayload::VerifierSetChange(_) => ActionClass::VerifierSetChange,
             ActionPayload::ExternalEffect(_) => ActionClass::ExternalEffect,
-            ActionPayload::ResolveEffect(_) => ActionClass::ResolveEffect,
+            ActionPayload::AdoptHead(_) | ActionPayload::ResolveEffect(_) => {
+                ActionClass::ResolveEffect
+            }
         }
     }
 
@@ -403,7 +408,7 @@ impl ActionPayload {
             ActionPayload::RosterChange(_) => organism("roster/nodes"),
             ActionPayload::VerifierSetChange(_) => organism("roster/verifiers"),
             ActionPayload::ResetFrozen(_) => organism("grounds"),
-            ActionPayload::ResolveEffect(_) => organism("effects"),
+            ActionPayload::AdoptHead(_) | ActionPayload::ResolveEffect(_) => organism("effects"),
         }
     }
 
@@ -431,6 +436,7 @@ impl ActionPayload {
             | ActionPayload::SubjectChange(..)
             | ActionPayload::KeyChange(..)
             | ActionPayload::VerifierSetChange(..)
+            | ActionPayload::AdoptHead(..)
             | ActionPayload::ResolveEffect(..) => None,
         }
     }
@@ -460,6 +466,7 @@ impl ActionPayload {
             | ActionPayload::KeyChange(..)
             | ActionPayload::VerifierSetChange(..)
             | ActionPayload::ExternalEffect(..)
+            | ActionPayload::AdoptHead(..)
             | ActionPayload::ResolveEffect(..) => 0,
         }
     }
@@ -497,6 +504,9 @@ pub enum RollbackPlan {
     /// Freeze the ref. People decide what to do.
     #[n(2)]
     FreezeRef,
+    /// Add a commit with exactly the old files. If a later change is not undone, freeze the ref. A forge moves no ref back.
+    #[n(3)]
+    Revert,
 }
 
 impl RollbackPlan {
@@ -505,6 +515,7 @@ impl RollbackPlan {
         match self {
             RollbackPlan::MoveRefBack => "move_ref_back",
             RollbackPlan::FreezeRef => "freeze_ref",
+            RollbackPlan::Revert => "revert",
         }
     }
 

@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 use super::action::{GitRef, LandPayload};
 use super::base::Text;
 use super::gate::GateReceiptV1;
+use super::refs::PullRequestV1;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{EventId, Name, SubjectId};
@@ -154,6 +155,9 @@ pub struct CheckRequestV1 {
     /// Digest of the check's definition.
     #[n(2)]
     pub definition_digest: Digest,
+    /// The pull request that a landing is for.
+    #[n(3)]
+    pub pull_request_optional: Option<PullRequestV1>,
 }
 
 impl CheckRequestV1 {

@@ -6,6 +6,7 @@ use minicbor::{Decode, Encode};
 use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActorKind, Ingress, Text};
 use super::check::BaseV1;
+use super::refs::PullRequestV1;
 use crate::bytes::Digest;
 use crate::ids::{CapabilityId, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
 
@@ -173,6 +174,9 @@ pub struct ProposalV1 {
     #[n(17)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub waived_checks: Vec<Name>,
+    /// The pull request that a landing is for.
+    #[n(18)]
+    pub pull_request_optional: Option<PullRequestV1>,
 }
 
 /// The proposer withdraws an intent or transaction that is not committed yet.

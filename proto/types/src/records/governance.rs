@@ -11,6 +11,7 @@ use super::base::{ActionClass, Mode, RiskClass, Text, Tier, words};
 use super::check::CheckV1;
 use super::clause::PolicyClauseV1;
 use super::human::{AttestationClass, HumanKeyV1};
+use super::refs::ProtectionV1;
 use super::root::RootActV1;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
@@ -155,6 +156,10 @@ pub struct ConstitutionV1 {
     #[n(18)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub checks: Vec<CheckV1>,
+    /// Which refs are protected, for the repositories in which not all are. Not encoded if empty.
+    #[n(19)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub protections: Vec<ProtectionV1>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one
@@ -171,9 +176,10 @@ pub struct RelyingPartyV1 {
 }
 
 impl ConstitutionV1 {
-    /// Whether an action changes the checks. Persons decide it in every mode.
+    /// Whether an action changes the checks or the protected refs. Persons decide it in every mode.
     pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
-        matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.checks != self.checks)
+        matches!(payload, ActionPayload::ConstitutionAmend(it)
+            if it.constitution.checks != self.checks || it.constitution.protections != self.protections)
     }
 
     /// The checks that a landing on this ref must pass.

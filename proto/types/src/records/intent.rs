@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActionClass, AuthorityVariant, Effect, Ingress, Mode, RiskClass, Tier};
 use super::check::BaseV1;
+use super::refs::PullRequestV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{
@@ -176,6 +177,9 @@ pub struct SovereignActionIntentV1 {
     #[n(48)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub redefined_checks: Vec<Name>,
+    /// The pull request that a landing is for.
+    #[n(49)]
+    pub pull_request_optional: Option<PullRequestV1>,
 }
 
 impl SovereignActionIntentV1 {

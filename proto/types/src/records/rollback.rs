@@ -105,9 +105,12 @@ impl RollbackOrderV1 {
     }
 
     /// Whether `outcome` can be true if the resource is at `head`. The effect is undone exactly if
-    /// the resource has its old head.
+    /// the resource has its old head. After a revert only the executor knows the files of the head.
     pub fn admits(&self, outcome: OutcomeKind, head: &Bytes) -> bool {
         match outcome {
+            OutcomeKind::Done if self.plan == RollbackPlan::Revert && !self.old.0.is_empty() => {
+                *head != self.new && head.0.len() == self.new.0.len()
+            }
             OutcomeKind::Done => *head == self.old,
             OutcomeKind::Failed => *head != self.old,
             OutcomeKind::OutcomeUnknown => true,

@@ -285,7 +285,10 @@ structs! {
     RepositoryV1 { name, url }
     CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths }
     BaseV1 { reference, head }
-    CheckRequestV1 { land, base_optional, definition_digest }
+    CheckRequestV1 { land, base_optional, definition_digest, pull_request_optional }
+    ProtectionV1 { repository, ref_prefixes, allows_submodules }
+    PullRequestV1 { number, head }
+    GateReportV1 { repository, previous_digest, is_relay, moved, weakness, unknown }
     CheckJobV1 { request, check, url_optional }
     CheckedV1 { definition_digest, base_commit, is_redefined, request_id }
     AdmitPayload { subject, human_keys, grant_optional }
@@ -350,7 +353,7 @@ structs! {
         delegation_grant_digest_optional, promotion_target_subject_id_optional,
         expected_store_version, expected_boundary_version, expected_contract_version, evidence,
         rollback, expires_at, effect_deadline_ms, mission_id_optional, ingress,
-        asks_persons_optional, base_optional, waived_checks
+        asks_persons_optional, base_optional, waived_checks, pull_request_optional
     }
     WithdrawalV1 { intent_digest, reason }
     AgentQuorumDecisionV1 {
@@ -408,7 +411,7 @@ structs! {
         allowed_autonomy_modes, objectives_non_goals, budgets_risk_actions_digest,
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
-        webauthn_origins, relying_parties, mission_refs, checks
+        webauthn_origins, relying_parties, mission_refs, checks, protections
     }
     RelyingPartyV1 { rp_id, origins }
     IndependenceSpecV1 {
@@ -466,7 +469,7 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks
+        base_optional, waived_checks, redefined_checks, pull_request_optional
     }
     SentinelRedOutboxV1 {
         outbox_epoch, previous_outbox_root_digest, red_verdict, source_intent_digest_optional,
@@ -602,14 +605,14 @@ enums! {
     ActionPayload {
         Land(_), ReleasePromote(_), ConstitutionAmend(_), ModeActivate(_), GrantChange(_),
         RosterChange(_), ResetFrozen(_), BlockRatify(_), BlockArchive(_), SubjectChange(_),
-        KeyChange(_), VerifierSetChange(_), ExternalEffect(_), ResolveEffect(_),
+        KeyChange(_), VerifierSetChange(_), ExternalEffect(_), ResolveEffect(_), AdoptHead(_),
     }
     GrantPayload { Promote(_), Demote(_, _), Revoke(_), Renew(_), Restore(_), }
     RosterPayload { Join(_), Promote(_), Remove(_), Readmit(_, _), }
     SubjectPayload { Enrol(_), Rotate(_), Revoke(_), Admit(_), AddRepository(_), Rescope(_, _), Readmit(_, _), }
     KeyPayload { Enrol(_), Rotate(_, _), Revoke(_), }
     ResourceRef { GitRef(_), External(_), Organism(_), }
-    RollbackPlan { MoveRefBack, FreezeRef, }
+    RollbackPlan { MoveRefBack, FreezeRef, Revert, }
     RedScope { Intent(_), Mission(_), Subject(_), ActionClass(_), Everything, Repository(_), }
     AbortReason { Withdrawn, Expired, RedLatched, Frozen, EpochFenced, StaleHead, GrantEnded, }
     NegativeVerb { Freeze, FenceEpoch, Revoke, AbortPrepare, Demote, Rollback, }
@@ -630,6 +633,7 @@ enums! {
         BootCounted(_, _), ApprovalRecorded(_, _, _),
         DeclineRecorded(_, _, _), Declined(_, _, _), Mission(_), MissionsRecorded(_, _),
         Voided(_, _), RepositoryAdded(_), CheckRequested(_, _), CheckReported(_, _, _),
+        GateReported(_, _), HeadAdopted(_),
     }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {
@@ -652,7 +656,7 @@ enums! {
         OutboxAcknowledged(_), Checkpointed, ChallengeIssued(_), Activated(_, _), RootActed(_),
         FeatureLevelRaised(_), Rejoined(_), StopPathProven(_), BootCounted(_),
         ApprovalRecorded(_), DeclineRecorded(_), Mission(_, _), MissionsRecorded(_),
-        RosterAdvanced(_), CheckRequested(_), CheckReported(_),
+        RosterAdvanced(_), CheckRequested(_), CheckReported(_), GateReported(_),
     }
     Reply { Accepted(_), Refused(_), }
     RawCommand {
@@ -663,7 +667,7 @@ enums! {
         AuthorizePolicy(_), Activate(_), RootAct(_), RaiseFeatureLevel(_), Rejoin(_),
         ProveStopPath(_, _), CountBoot(_), RecordApproval(_), RecordDecline(_),
         Mission(_, _), VerifyMission(_), AnswerMission(_), AdvanceRoster(_), RequestCheck(_, _),
-        ReportCheck(_),
+        ReportCheck(_), ReportGate(_),
     }
 }
 

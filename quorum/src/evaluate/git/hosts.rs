@@ -23,6 +23,8 @@ pub struct HostConfig {
     pub token_file: PathBuf,
     /// File with a private key for ssh.
     pub ssh_key: PathBuf,
+    /// PEM file with the authority that issued the certificate of an HTTPS host. Empty: the authorities of the system.
+    pub authority: PathBuf,
 }
 
 /// Reads a prefix. A folder may count from the configuration file, and ends up as URLs name it.
@@ -99,6 +101,9 @@ impl HostConfig {
                 ("GIT_CONFIG_KEY_1", "http.followRedirects".into()),
                 ("GIT_CONFIG_VALUE_1", "false".into()),
             ]);
+        }
+        if !self.authority.as_os_str().is_empty() {
+            variables.push(("GIT_SSL_CAINFO", self.authority.clone().into()));
         }
         if !self.ssh_key.as_os_str().is_empty() {
             let ssh = "ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"";

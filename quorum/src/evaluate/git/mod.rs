@@ -102,6 +102,14 @@ impl GitEvaluator {
                 .await
                 .map_err(fault)?;
         }
+        if case.allows_submodules {
+            // The rules about paths still apply to such an entry.
+            let entries = change
+                .paths
+                .values_mut()
+                .filter(|it| **it == walk::PathState::Gitlink);
+            entries.for_each(|it| *it = walk::PathState::File(0));
+        }
         self.quarantine.keep(objects);
         Ok(self.rules.judge(old.as_ref(), &new, &change))
     }

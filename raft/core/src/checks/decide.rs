@@ -35,7 +35,11 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
         (land.old.0.len(), land.new.0.len()),
         (0 | 20, 20) | (0 | 32, 32)
     );
-    ensure(are_ids, Refusal::UnlandableCandidate)?;
+    let fits = request
+        .pull_request_optional
+        .iter()
+        .all(|it| it.head.0.len() == land.new.0.len());
+    ensure(are_ids && fits, Refusal::UnlandableCandidate)?;
     let check = governance
         .requested_check(request)
         .ok_or(Refusal::StaleScope)?;
@@ -135,6 +139,7 @@ pub(crate) fn check_landing(
             land: land.clone(),
             base_optional: base.cloned(),
             definition_digest: check.digest(),
+            pull_request_optional: None,
         };
         let job = state.checks.get(&request.job_id());
         let passed = job.and_then(|it| state.passed_check(it, &caller.subject_id));

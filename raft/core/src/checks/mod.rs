@@ -121,8 +121,9 @@ impl Authority {
     /// Whether the journal agrees with the base of a landing. The old head of a branch is its base, and the gate compares
     /// that with the repository. A new branch can name the head of a branch that needs at least the same checks.
     pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseV1>) -> bool {
-        let head = |branch: &GitRef| self.resources.get(&branch.id())?.head.as_ref();
-        let is_current = head(&land.resource).is_none_or(|it| *it == land.old);
+        let is_current = self
+            .head_of(&land.resource)
+            .is_none_or(|it| *it == land.old);
         let Some((base, governance)) = base.zip(self.governance.as_ref()) else {
             return is_current;
         };
@@ -134,7 +135,7 @@ impl Authority {
         is_current
             && land.old.0.is_empty()
             && !base.head.0.is_empty()
-            && head(&left) == Some(&base.head)
+            && self.head_of(&left) == Some(&base.head)
             && required.all(|it| it.covers(&left))
     }
 }

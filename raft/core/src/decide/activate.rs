@@ -245,6 +245,7 @@ fn changes(
             ]
         }
         ActionPayload::ResetFrozen(reset) => reset_changes(state, governance, reset),
+        ActionPayload::AdoptHead(moved) => vec![Event::HeadAdopted(Box::new(moved.clone()))],
         ActionPayload::ResolveEffect(resolve) => vec![Event::EffectResolved(
             resolve.transaction_id,
             resolve.outcome,

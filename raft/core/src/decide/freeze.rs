@@ -43,6 +43,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     )?;
     check_money(governance, &proposal.payload)?;
     let classified = with_authority(state, governance, subject, proposal, classified)?;
+    crate::gates::check_landing(state, governance, proposal)?;
     let redefined_checks = check_landing(state, governance, subject, proposal)?;
     let classified = match redefined_checks.is_empty() && proposal.waived_checks.is_empty() {
         true => classified,
@@ -299,6 +300,7 @@ fn build_intent(
         base_optional: proposal.base_optional.clone(),
         waived_checks: proposal.waived_checks.clone(),
         redefined_checks: Vec::new(),
+        pull_request_optional: proposal.pull_request_optional.clone(),
     }
 }
 

@@ -5,10 +5,10 @@
 //! feature level of their fields this build must not write one either.
 
 use redlatch_types::Refusal;
-use redlatch_types::limits::CHECK_LEVEL;
+use redlatch_types::limits::{CHECK_LEVEL, FORGE_LEVEL};
 use redlatch_types::records::{
     ActionPayload, AutonomyGrantV1, ConstitutionV1, GenesisV1, GrantPayload, HumanKeyV1,
-    KeyPayload, MissionActV1, ProposalV1, RootActV1, RosterV1, RunnerEvidence,
+    KeyPayload, MissionActV1, ProposalV1, RollbackPlan, RootActV1, RosterV1, RunnerEvidence,
 };
 
 use crate::admit::Command;
@@ -42,6 +42,8 @@ fn first_level(command: &Command) -> Option<u64> {
             Some(MISSION_LEVEL)
         }
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
+        Command::ReportGate(_) => Some(FORGE_LEVEL),
+        Command::FreezeIntent(freeze) if is_of_forge_level(&freeze.payload) => Some(FORGE_LEVEL),
         Command::AdvanceRoster(_) => Some(ADMISSION_LEVEL),
         Command::FreezeIntent(freeze) if is_of_admission_level(&freeze.payload) => {
             Some(ADMISSION_LEVEL)
@@ -102,6 +104,13 @@ fn is_of_check_level(command: &Command) -> bool {
             if it.receipts.iter().any(|it| it.record().check_optional.is_some()))
 }
 
+fn is_of_forge_level(proposal: &ProposalV1) -> bool {
+    let has_protections = matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.protections.is_empty());
+    has_protections
+        || proposal.pull_request_optional.is_some()
+        || proposal.rollback == RollbackPlan::Revert
+}
+
 fn is_of_admission_level(proposal: &ProposalV1) -> bool {
     let has_later_grant = matches!(&proposal.payload, ActionPayload::GrantChange(change)
 if matches!(&**change, GrantPayload::Promote(it) if is_later_grant(&it.grant)));
@@ -146,6 +155,7 @@ fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
         | ActionPayload::SubjectChange(..)
         | ActionPayload::VerifierSetChange(..)
         | ActionPayload::ExternalEffect(..)
+        | ActionPayload::AdoptHead(..)
         | ActionPayload::ResolveEffect(..) => None,
     }
 }
@@ -173,6 +183,9 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
         return false;
     }
     if genesis.feature_level < CHECK_LEVEL && !genesis.constitution.checks.is_empty() {
+        return false;
+    }
+    if genesis.feature_level < FORGE_LEVEL && !genesis.constitution.protections.is_empty() {
         return false;
     }
     if genesis.feature_level < MISSION_LEVEL && !genesis.constitution.mission_refs.is_empty() {

@@ -102,6 +102,7 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::AnswerMission(answer) => mission::answer(state, answer),
         Command::RequestCheck(request) => checks::request(state, request),
         Command::ReportCheck(receipt) => checks::report(state, receipt),
+        Command::ReportGate(report) => crate::gates::report(state, report),
         Command::Checkpoint => governance(state).map(|_| (Vec::new(), Accepted::Checkpointed)),
     };
     match decision {

@@ -66,6 +66,7 @@ pub(super) fn check_payload(
             !reset.grounds.is_empty() && reset.grounds.windows(2).all(|w| w[0] < w[1])
         }
         ActionPayload::ResolveEffect(resolve) => return check_resolution(state, resolve),
+        ActionPayload::AdoptHead(moved) => return crate::gates::check_adoption(state, moved),
     };
     holds.then_some(()).ok_or(Refusal::KernelFloor)
 }

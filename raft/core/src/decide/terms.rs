@@ -8,7 +8,7 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     AttestationClass, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, Mode, OrganismKind,
-    PolicyClauseV1, RosterV1, SafetyKernelV1, Tier,
+    PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
 };
 use redlatch_types::{Canonical, Digest};
 
@@ -73,6 +73,7 @@ pub(super) fn constitution_holds(
         && constitution.policy_clauses.iter().all(clause_holds)
         && constitution.mission_refs.len() <= SCOPES_MAX
         && checks_hold(&constitution.checks)
+        && protections_hold(&constitution.protections)
 }
 
 /// Whether the clause decides day-to-day work only, and requires evidence for it.
@@ -95,6 +96,13 @@ fn checks_hold(checks: &[CheckV1]) -> bool {
                 && siblings().count() <= CHECKS_PER_REPOSITORY_MAX
                 && siblings().filter(|it| it.name == check.name).count() == 1
         })
+}
+
+/// Whether the protections are valid, few enough, and each is for another repository.
+fn protections_hold(protections: &[ProtectionV1]) -> bool {
+    protections.len() <= CHECKS_MAX
+        && protections.iter().all(ProtectionV1::is_valid)
+        && protections.is_sorted_by(|a, b| a.repository < b.repository)
 }
 
 /// Whether `next` may follow the constitution in force. It names that constitution, is the next

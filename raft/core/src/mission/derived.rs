@@ -74,6 +74,8 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
         | Event::RepositoryAdded(..)
         | Event::CheckRequested(..)
         | Event::CheckReported(..)
+        | Event::GateReported(..)
+        | Event::HeadAdopted(..)
         | Event::MissionsRecorded(..) => Vec::new(),
     }
 }

@@ -39,6 +39,12 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
             &format!("{} at {}", base.reference, head(&base.head)),
         );
     }
+    if let Some(request) = &intent.pull_request_optional {
+        line(
+            "pull request",
+            &format!("{} at {}", request.number, head(&request.head)),
+        );
+    }
     for name in &intent.waived_checks {
         line("WAIVED check", name);
     }
@@ -110,6 +116,13 @@ pub fn what(payload: &ActionPayload) -> String {
                 reset.cause
             )
         }
+        ActionPayload::AdoptHead(moved) => format!(
+            "adopt UNDECIDED commits on {} of {}: from {} to {}",
+            moved.resource.reference,
+            moved.resource.repository,
+            head(&moved.old),
+            head(&moved.new)
+        ),
         ActionPayload::ResolveEffect(resolve) => format!(
             "the effect of {} is {}, head {}",
             resolve.transaction_id,

@@ -8,8 +8,8 @@ use std::fmt::Display;
 use redlatch_types::records::{
     ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, CheckV1,
     ClientIdentityV1, ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1,
-    KeyPayload, ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, RecoveryV1,
-    RelyingPartyV1, RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1,
+    KeyPayload, ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, ProtectionV1,
+    RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1,
     ResourceScope, RestorationPayload, RestoredGrant, RootActV1, RosterNode, RosterPayload,
     RosterV1, RosterVerifier, SafetyKernelV1, SubjectPayload, VerifierSeat,
 };
@@ -54,6 +54,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
         | ActionPayload::BlockArchive(_)
         | ActionPayload::ExternalEffect(_)
         | ActionPayload::ResetFrozen(_)
+        | ActionPayload::AdoptHead(_)
         | ActionPayload::ResolveEffect(_) => Vec::new(),
     }
 }
@@ -79,6 +80,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         relying_parties,
         mission_refs,
         checks,
+        protections,
     } = it;
     let ends = expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339);
     let mut terms = vec![
@@ -108,7 +110,31 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         terms.push(term("only missions land on", scopes(mission_refs)));
     }
     terms.extend(checks.iter().flat_map(check));
+    terms.extend(protections.iter().flat_map(protection));
     terms
+}
+
+fn protection(it: &ProtectionV1) -> Vec<Term> {
+    let ProtectionV1 {
+        repository,
+        ref_prefixes,
+        allows_submodules,
+    } = it;
+    let refs = match ref_prefixes.is_empty() {
+        true => "all".to_owned(),
+        false => format!("ONLY {}", list(ref_prefixes)),
+    };
+    vec![
+        term("protected refs", format!("{refs} in {repository}")),
+        term(
+            "  submodules",
+            if *allows_submodules {
+                "allowed"
+            } else {
+                "refused"
+            },
+        ),
+    ]
 }
 
 fn check(it: &CheckV1) -> Vec<Term> {

@@ -65,6 +65,8 @@ impl Shape {
             missions: _,
             // These organisms are below the feature level of named checks. `checks.rs` tests them.
             checks: _,
+            // The same for the reports of gates. `gates.rs` tests them.
+            gates: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

@@ -463,6 +463,8 @@ impl Outbox {
             | Event::Voided(..)
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
+            | Event::GateReported(..)
+            | Event::HeadAdopted(..)
             | Event::RepositoryAdded(..) => {}
         }
     }

@@ -79,5 +79,6 @@ fn check_request(proposal: &ProposalV1) -> CheckRequestV1 {
         land: proposal.payload.land().expect("a landing").clone(),
         base_optional: proposal.base_optional.clone(),
         definition_digest: unit_check().digest(),
+        pull_request_optional: None,
     }
 }

@@ -269,3 +269,33 @@ pub fn check_history() -> World {
     world.checked(proposal, |_| {});
     world
 }
+
+/// Contains the leaves of a gate's report and of an adoption.
+pub fn drift_history() -> World {
+    let mut world = World::with_proven_stop_path(limits::FORGE_LEVEL);
+    world.land(MAIN, NO_COMMIT, 7);
+    let moved = world.moved(MAIN, 7, 8);
+    let report = GateReportV1 {
+        moved: vec![moved.clone()],
+        ..GateReportV1::first(id("repo"))
+    };
+    world.ok(world.gate_report(&report, GATE));
+    world.make_change(ActionPayload::AdoptHead(moved));
+    world
+}
+
+impl World {
+    /// The move of a ref from `old` to `new`.
+    pub fn moved(&self, reference: &str, old: u8, new: u8) -> LandPayload {
+        self.proposal("agent", reference, old, new)
+            .payload
+            .land()
+            .expect("a landing")
+            .clone()
+    }
+
+    /// A gate's report, signed with the key `n`.
+    pub fn gate_report(&self, report: &GateReportV1, n: u8) -> RawCommand {
+        RawCommand::ReportGate(Envelope::seal(self.scope(), &key(n), report))
+    }
+}

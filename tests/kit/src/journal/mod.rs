@@ -379,6 +379,7 @@ impl World {
             asks_persons_optional: None,
             base_optional: None,
             waived_checks: Vec::new(),
+            pull_request_optional: None,
         }
     }
 

@@ -123,6 +123,7 @@ impl World {
             asks_persons_optional: None,
             base_optional: None,
             waived_checks: Vec::new(),
+            pull_request_optional: None,
         }
     }
     /// Freezes a change of the organism, proposed by the governor.

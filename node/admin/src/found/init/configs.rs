@@ -20,7 +20,7 @@ use redlatch_model::config::Listen;
 use redlatch_types::records::{GenesisV1, RosterV1};
 
 use super::runner::{self, Sandbox};
-use super::{HostOf, keys, stops, verifiers};
+use super::{HostOf, Shape, keys, stops, verifiers};
 use crate::found::configs as processes;
 use crate::found::configs::{Addresses, Pins, ProcessFiles};
 
@@ -64,12 +64,11 @@ pub(super) fn write(
     folder: &Path,
     genesis: &GenesisV1,
     pins: Pins,
-    host_of: Option<HostOf>,
-    sandbox: Option<&Sandbox>,
+    shape: &Shape,
 ) -> Result<(), Failure> {
     let roster = &genesis.roster;
     let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len())?;
-    if let Some(host_of) = host_of {
+    if let Some(host_of) = shape.host_of {
         ports.move_to_hosts(roster, host_of);
     }
     let writer = Writer {
@@ -78,11 +77,12 @@ pub(super) fn write(
         genesis,
         pins,
         ports,
+        forge: shape.forge.as_ref(),
     };
     writer.nodes()?;
     writer.verifiers()?;
     writer.stops()?;
-    writer.clients(sandbox)
+    writer.clients(shape.sandbox.as_ref())
 }
 
 /// The addresses at which the processes reach each other.
@@ -119,6 +119,8 @@ struct Writer<'a> {
     pins: Pins,
     ports: Ports,
     addresses: Addresses,
+    /// The URL of the repository and the login there, if it is on a forge.
+    forge: Option<&'a (String, verifiers::GitHost)>,
 }
 
 impl Writer<'_> {
@@ -161,7 +163,12 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Each verifier reads candidates from the organism's `repositories/NAME.git`.
+    /// Where a process finds the repository: on its forge, or else in the organism's `repositories/NAME.git`.
+    fn source(&self, process_folder: &ProcessFolder) -> PathBuf {
+        let own = process_folder.shared_file(&format!("repositories/{}.git", self.repository()));
+        self.forge.map_or(own, |(url, _)| url.into())
+    }
+
     fn verifiers(&self) -> Result<(), Failure> {
         let verifiers = self.genesis.roster.verifiers.iter();
         for (verifier, listen) in verifiers.zip(&self.ports.verifiers) {
@@ -169,16 +176,19 @@ impl Writer<'_> {
             let process_folder = ProcessFolder::new(self.folder, &format!("verifiers/{name}"));
             let repository = self.repository();
             let candidates = verifiers::Candidates {
-                source: process_folder.shared_file(&format!("repositories/{repository}.git")),
+                source: self.source(&process_folder),
                 repository,
                 more: BTreeMap::new(),
-                hosts: vec![verifiers::GitHost {
+                hosts: [verifiers::GitHost {
                     prefix: process_folder
                         .shared_file("repositories/")
                         .display()
                         .to_string(),
                     ..verifiers::GitHost::default()
-                }],
+                }]
+                .into_iter()
+                .chain(self.forge.map(|(_, host)| host.clone()))
+                .collect(),
             };
             let files = self.files(&process_folder);
             let (addresses, genesis) = (&self.addresses, self.genesis);
@@ -226,7 +236,7 @@ impl Writer<'_> {
                 _ => processes::client(files, &self.addresses),
             };
             let repository = self.repository();
-            let gated = process_folder.shared_file(&format!("repositories/{repository}.git"));
+            let gated = self.source(&process_folder);
             let known =
                 sandbox.map(|_| (repository, RepositoryAddress(gated.display().to_string())));
             let client = ClientConfig {

@@ -86,25 +86,25 @@ pub(crate) fn own_resources() -> [String; 8] {
     OWN_PARTS.map(|part| format!("{ORGANISM_REALM}:{part}"))
 }
 
-/// The sentinel's rule that allows every branch of a repository.
-pub(crate) fn branches(repository: &str) -> String {
-    format!("{repository}:refs/heads/")
+/// The sentinel's rules that allow every branch and tag of these repositories, and of those that persons add.
+pub(crate) fn all_refs<'a>(repositories: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let starts = repositories
+        .map(|it| format!("{it}:"))
+        .chain([EVERY_ADDED.to_owned()]);
+    starts
+        .flat_map(|it| ["heads", "tags"].map(|kind| format!("{it}refs/{kind}/")))
+        .collect()
 }
 
-/// The sentinel's rule that allows every branch of every repository that persons add.
-pub(crate) fn added_branches() -> String {
-    format!("{EVERY_ADDED}refs/heads/")
-}
-
-/// The rules of a development organism's sentinel. They allow actions on branches of its repositories, and changes to
+/// The rules of a development organism's sentinel. They allow actions on refs of its repositories, and changes to
 /// the organism.
 pub(super) fn development_rules(genesis: &GenesisV1) -> SentinelRules {
     let scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
-    let mut allowed: Vec<String> = scopes
-        .filter(|it| it.as_str() != ORGANISM_REALM)
-        .map(|it| branches(it.as_str()))
-        .collect();
-    allowed.push(added_branches());
+    let mut allowed = all_refs(
+        scopes
+            .map(|it| it.as_str())
+            .filter(|it| *it != ORGANISM_REALM),
+    );
     allowed.extend(own_resources());
     allowed.sort();
     allowed.dedup();

@@ -76,6 +76,8 @@ pub(crate) struct GitHost {
     pub(crate) token_file: PathBuf,
     #[serde(skip_serializing_if = "is_unset")]
     pub(crate) ssh_key: PathBuf,
+    #[serde(skip_serializing_if = "is_unset")]
+    pub(crate) authority: PathBuf,
 }
 
 #[derive(Serialize)]

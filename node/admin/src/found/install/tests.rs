@@ -91,6 +91,7 @@ impl Host {
             fetch_from: Vec::new(),
             token_file: None,
             ssh_key: None,
+            authority: None,
             repo: None,
             certificate: None,
         }

@@ -394,6 +394,7 @@ mod tests {
             asks_persons_optional: None,
             base_optional: None,
             waived_checks: Vec::new(),
+            pull_request_optional: None,
         }
     }
 

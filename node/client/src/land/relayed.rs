@@ -1,0 +1,155 @@
+//! Landings on a forge: the candidate of a pull request, and the wait for the relay.
+
+use std::time::Duration;
+
+use redlatch_journal::IndexKey;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, PullRequestV1, Text};
+use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
+
+use super::{Plan, rebase};
+use crate::client::Client;
+use crate::clone::Remote;
+use crate::failure::{Failure, refused, usage};
+use crate::git::{Git, GitError, ObjectId};
+use crate::in_force::InForce;
+use crate::intent::watch::Watch;
+use crate::progress::{Progress, Step};
+use crate::{escape, push};
+
+/// Pause between two questions about the outcome.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The pull request with this number, and the commit that lands it: its head, or a merge commit on the branch. The same
+/// heads give the same merge commit.
+///
+/// # Errors
+/// [`Failure`] if the forge has no such request, or if it conflicts with the branch.
+pub(super) fn candidate(
+    git: &Git,
+    remote: &Remote,
+    in_force: &InForce,
+    number: u64,
+    branch: &Text,
+) -> Result<(PullRequestV1, ObjectId), Failure> {
+    if !in_force.relayed.contains(remote.name.as_str()) {
+        let text = format!(
+            "--pr: {} has no relay, so it has no pull requests",
+            remote.name
+        );
+        return Err(
+            usage(&text).hint("leave out --pr, or connect the forge: redlatch gate connect --help")
+        );
+    }
+    let (address, format) = (remote.address.as_str(), git.format()?);
+    let fetched = |reference: &str| {
+        let head = push::remote_head(git, address, reference, format)?;
+        head.iter()
+            .try_for_each(|it| rebase::fetch(git, address, reference, it, format))?;
+        Ok::<_, Failure>(head)
+    };
+    let head = match fetched(&format!("refs/pull/{number}/head"))? {
+        Some(head) => Some(head),
+        None => fetched(&format!("refs/merge-requests/{number}/head"))?,
+    };
+    let head =
+        head.ok_or_else(|| usage(&format!("--pr: the forge has no pull request {number}")))?;
+    let request = PullRequestV1 {
+        number,
+        head: Bytes(head.bytes().to_vec()),
+    };
+    let base = fetched(branch.as_str())?
+        .ok_or_else(|| usage(&format!("the forge has no branch {branch}")))?;
+    if git.is_ancestor(&base, &head)? || git.is_ancestor(&head, &base)? {
+        return Ok((request, head));
+    }
+
+    let folder = tempfile::tempdir().map_err(GitError::Start)?;
+    let (onto, from) = (base.to_string(), head.to_string());
+    let date = git.line(&[
+        "log",
+        "-1",
+        "--no-show-signature",
+        "--format=%cI",
+        &onto,
+        &from,
+    ])?;
+    let mut own = rebase::workplace(git, folder.path(), &head, format)?;
+    for role in ["AUTHOR", "COMMITTER"] {
+        for (field, value) in [
+            ("NAME", "redlatch"),
+            ("EMAIL", "redlatch@localhost"),
+            ("DATE", &date),
+        ] {
+            own = own.with(format!("GIT_{role}_{field}"), value);
+        }
+    }
+    own.run(&["checkout", "-q", "--detach", &onto])?;
+    let hint = format!(
+        "merge {branch} into the pull request, resolve the conflicts, and run this command again"
+    );
+    own.run(&[
+        "merge",
+        "-q",
+        "--no-ff",
+        "-m",
+        &format!("Merge pull request {number}"),
+        &from,
+    ])
+    .map_err(|error| rebase::conflict(&own, error, branch.as_str(), hint))?;
+    Ok((request, own.resolve("HEAD", format)?))
+}
+
+/// Waits until the relay has moved the ref.
+///
+/// # Errors
+/// [`Failure`] with the relay's reason if it has given up, or if a stop came first.
+pub(super) async fn outcome(
+    client: &Client,
+    watch: &Watch<'_>,
+    plan: &Plan<'_>,
+    transaction: TransactionId,
+    wait: Duration,
+) -> Result<(u64, OutcomeKind), Failure> {
+    let (started, intent) = (Monotonic::now(), watch.intent());
+    while started.elapsed() < wait {
+        client.restart_deadline();
+        let at = At::IndexKey(IndexKey::Effect(transaction).to_bytes());
+        let leaf = client
+            .ask(async |within| client.nodes.leaf(at, within).await)
+            .await
+            .ok();
+        match leaf.and_then(|(position, it)| Some((position, Event::from_canonical(&it).ok()?))) {
+            Some((_, Event::EffectWithheld(..))) => return Err(refused(Refusal::RedLatched)),
+            Some((_, Event::EffectReported(_, OutcomeKind::Failed, _, report))) => {
+                let detail = EffectOutcomeV1::from_canonical(&report.body.0)
+                    .map(|it| it.detail)
+                    .unwrap_or_default();
+                let text = format!(
+                    "refused: the relay has not moved {}: {}",
+                    plan.land.resource.reference,
+                    escape::line(detail.as_str())
+                );
+                return Err(Failure::new(ExitCode::Refused, text)
+                    .hint("remove that cause, and run redlatch land again"));
+            }
+            Some((
+                position,
+                Event::EffectReported(_, outcome, ..) | Event::EffectResolved(_, outcome, _),
+            )) => {
+                client.report(Progress::Step(position, Step::EffectReported(outcome)));
+                return Ok((position, outcome));
+            }
+            _ => world::sleep(POLL_INTERVAL).await,
+        }
+    }
+    let text = format!(
+        "indeterminate: intent {intent} is committed, and the relay has not reported an outcome yet"
+    );
+    Err(Failure::new(ExitCode::Indeterminate, text).hint(format!(
+        "the relay goes on without this command: see redlatch intent show {intent}, and redlatch status"
+    )))
+}

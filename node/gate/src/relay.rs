@@ -1,0 +1,361 @@
+//! A gate for a forge, which runs no hooks. The relay pushes each committed landing itself.
+//!
+//! ```text
+//!   read the fence ▸ let_through ▸ one atomic push of ref and fence ▸ report
+//!                                    ├─ no reply ─▶ move the fence ▸ try again
+//!                                    └─ stop, refusal ─▶ close the fence ▸ read the ref ▸ report
+//! ```
+//!
+//! A push can arrive long after its process has died. So each ref has a *fence*, a branch that every push moves too, by
+//! compare-and-swap. Once the fence has moved, no earlier push can land. A relay that gives up a landing *closes* the
+//! fence for its marker. No relay pushes that landing afterwards, so only then does the old head mean *failed*.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::{Either, select};
+use redlatch_link::world;
+use redlatch_proto::v1;
+use redlatch_service::store::Store;
+use redlatch_types::records::{RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, Text};
+use redlatch_types::{Bytes, Digest, IntentDigest, Refusal};
+
+use crate::gate::Gate;
+use crate::landing::{PendingWork, let_through, reconcile, report_outcome, settle};
+use crate::planted::Bug;
+use crate::refusal::{GateError, Refused};
+use crate::repository::Repository;
+use crate::rules::binding::{Move, Permit};
+use crate::rules::settle::{Pusher, outcome_of};
+use crate::state::{GateState, OpenClaim, PusherId, Stage};
+
+/// How often the relay asks for a stop while it waits for a push.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What a relay has in place of the id of a boot.
+const RELAY: &str = "relay";
+
+/// The head of a fence.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Fence {
+    /// Its commit. Empty if the fence does not exist yet.
+    pub head: Bytes,
+    /// The marker of the landing for which it has moved last. It never falls.
+    pub marker: u64,
+    /// Whether that landing was given up.
+    pub is_closed: bool,
+}
+
+impl Fence {
+    /// Whether no push of the landing with this marker lands any more.
+    fn excludes(&self, marker: u64) -> bool {
+        (self.marker, self.is_closed) >= (marker, true)
+    }
+}
+
+/// Why a push has not landed, or may not have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PushFailure {
+    /// The forge has answered that ref or fence had moved.
+    #[error("another push came first")]
+    Stale,
+    /// The forge has refused the push, for this reason.
+    #[error("{0}")]
+    Rejected(String),
+    /// There is no answer. The push may still land.
+    #[error("{0}")]
+    Lost(String),
+}
+
+/// A repository on a forge. Each call has a deadline. An error never means that a ref is absent.
+pub trait Forge {
+    /// The object id of a ref. Empty if the ref does not exist.
+    ///
+    /// # Errors
+    /// [`GateError`] without an answer.
+    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError>;
+
+    /// The fence of a ref.
+    ///
+    /// # Errors
+    /// [`GateError`] without an answer.
+    fn fence(&self, reference: &Text) -> Result<Fence, GateError>;
+
+    /// Moves the fence of a ref, if it is still at `from`.
+    ///
+    /// # Errors
+    /// [`GateError`] unless the forge has confirmed the move.
+    fn move_fence(
+        &self,
+        reference: &Text,
+        from: &Fence,
+        marker: u64,
+        is_closed: bool,
+    ) -> Result<(), GateError>;
+
+    /// Whether two commits have the same tree.
+    ///
+    /// # Errors
+    /// [`GateError`] without an answer.
+    fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError>;
+
+    /// Adds a commit with the files of `order.old`, if the ref has those of `order.new`.
+    ///
+    /// # Errors
+    /// [`GateError`] without an answer.
+    fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError>;
+
+    /// Why the candidate must not land, such as a closed pull request. `None` if it may.
+    fn objection(
+        &self,
+        intent: &SovereignActionIntentV1,
+    ) -> impl Future<Output = Result<Option<String>, GateError>>;
+
+    /// Moves the ref and its fence together, or neither.
+    fn push(
+        &self,
+        wanted: &Move,
+        from: &Fence,
+        marker: u64,
+    ) -> impl Future<Output = Result<(), PushFailure>>;
+}
+
+/// A forge as the rules of a gate see it. All pushes of one landing count as one process, whose id is the marker.
+struct Fenced<'a, F>(&'a F);
+
+impl PusherId {
+    /// Whether these are the pushes of a relay, and not a process that has run the hooks.
+    pub fn is_of_relay(&self) -> bool {
+        self.boot.as_str() == RELAY
+    }
+}
+
+fn pusher_of(permit: &Permit) -> PusherId {
+    PusherId {
+        boot: Text::lossy(RELAY),
+        namespace: Text::default(),
+        pid: permit.claim.marker.0,
+        started: 0,
+    }
+}
+
+impl<F: Forge> Fenced<'_, F> {
+    /// Makes every earlier push of this ref fail.
+    fn advance(&self, reference: &Text, marker: u64, is_closed: bool) -> Result<(), GateError> {
+        let fence = self.0.fence(reference)?;
+        match fence.excludes(marker) || Bug::FenceStays.planted() {
+            true => Ok(()),
+            false => self.0.move_fence(reference, &fence, marker, is_closed),
+        }
+    }
+}
+
+impl<F: Forge> Repository for Fenced<'_, F> {
+    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+        self.0.head(reference)
+    }
+
+    fn swap(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+        self.0.revert(order)
+    }
+
+    fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher {
+        match self.0.fence(reference) {
+            Ok(fence) if fence.excludes(id.pid) => Pusher::Gone,
+            Ok(_) | Err(_) => Pusher::MayStillMove,
+        }
+    }
+
+    fn end_pushes(&self, id: &PusherId, reference: &Text) -> Result<(), GateError> {
+        self.advance(reference, id.pid, true)
+    }
+
+    fn plan(&self) -> RollbackPlan {
+        RollbackPlan::Revert
+    }
+
+    fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError> {
+        self.0.has_same_files(one, other)
+    }
+}
+
+/// One round of a relay: fences off unanswered pushes, reports outcomes, undoes what a stop orders, and lands what is
+/// committed.
+///
+/// # Errors
+/// The first [`GateError`], after all steps were tried. The next round goes on from there.
+pub async fn relay(
+    gate: &mut Gate,
+    forge: &impl Forge,
+    state: &GateState<impl Store>,
+) -> Result<PendingWork, GateError> {
+    let (fenced, mut first_error) = (&Fenced(forge), None);
+    let claims = state.claims()?;
+    if !claims.iter().all(|it| it.pusher.is_of_relay()) {
+        return Err(GateError::Unavailable("the hooks have left an open claim: move forge.toml away, and run redlatch gate reconcile".into()));
+    }
+    for open in claims {
+        first_error = first_error.or(fence_off(gate, fenced, state, open).await.err());
+    }
+    let pending = reconcile(gate, fenced, state).await;
+    for landing in gate.work(false, Vec::new()).await?.landings {
+        first_error = first_error.or(land(gate, fenced, state, &landing).await.err());
+    }
+    first_error.map_or(pending, Err)
+}
+
+/// Ends a push that has no answer. Closes the fence if no retry may pass.
+async fn fence_off(
+    gate: &Gate,
+    fenced: &Fenced<'_, impl Forge>,
+    state: &GateState<impl Store>,
+    open: OpenClaim,
+) -> Result<(), GateError> {
+    if open.stage == Stage::LetThrough && fenced.head(&open.reference)? != open.new.0 {
+        fenced.advance(&open.reference, open.pusher.pid, false)?;
+        state.put(&OpenClaim {
+            stage: Stage::Waiting,
+            ..open.clone()
+        })?;
+    }
+    match gate.retry_refusal(&open).await? {
+        Some(_) => fenced.end_pushes(&open.pusher, &open.reference),
+        None => Ok(()),
+    }
+}
+
+async fn land(
+    gate: &mut Gate,
+    fenced: &Fenced<'_, impl Forge>,
+    state: &GateState<impl Store>,
+    landing: &v1::OpenLanding,
+) -> Result<(), GateError> {
+    let digest = landing.intent_digest[..]
+        .try_into()
+        .map_err(|_| Refusal::UnknownIntent)?;
+    let digest = IntentDigest(Digest(digest));
+    let intent = gate.frozen(digest).await?;
+    let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
+    if intent.executor_subject_id_optional.as_ref() != Some(&gate.identity().subject) {
+        return Ok(());
+    }
+    let wanted = Move {
+        reference: land.resource.reference.clone(),
+        old: land.old.clone(),
+        new: land.new.clone(),
+    };
+    let permit = gate.permit(&wanted, digest).await?;
+    let open = OpenClaim::of(&permit, &gate.scope().await?, pusher_of(&permit));
+    let is_known = state.claims()?.iter().any(|it| it.id() == open.id());
+    if landing.is_claimed && !is_known {
+        // Another relay has claimed it, or this one has lost its disk. The next round begins with the stored claims.
+        return Ok(state.put(&open)?);
+    }
+
+    // The fence is read before the statuses, so that a relay which has seen a stop cannot be overtaken.
+    let (fence, marker) = (fenced.0.fence(&wanted.reference)?, permit.claim.marker.0);
+    let objection = if fenced.head(&wanted.reference)? != wanted.old.0 {
+        is_known
+            .then(|| "the ref has moved".to_owned())
+            .ok_or(Refusal::StaleHead)
+            .map(Some)?
+    } else if fence.excludes(marker) {
+        Some("a relay has given up this landing".to_owned())
+    } else {
+        fenced.0.objection(&intent).await?
+    };
+    if let Some(reason) = objection {
+        return give_up(gate, fenced, state, &open, &reason).await;
+    }
+
+    let_through(gate, fenced, state, &permit, open.pusher.clone()).await?;
+    let (gate, open) = (
+        &*gate,
+        OpenClaim {
+            stage: Stage::LetThrough,
+            ..open
+        },
+    );
+    let pushed = match select(
+        pin!(fenced.0.push(&wanted, &fence, marker)),
+        pin!(stop_of(gate, &permit, &open)),
+    )
+    .await
+    {
+        Either::Left((pushed, _)) => pushed,
+        Either::Right((stop, _)) => Err(PushFailure::Rejected(stop.to_string())),
+    };
+    match pushed {
+        Ok(()) => settle(gate, fenced, state).await.map(drop),
+        Err(PushFailure::Rejected(reason)) => give_up(gate, fenced, state, &open, &reason).await,
+        Err(PushFailure::Stale) => Ok(state.put(&OpenClaim {
+            stage: Stage::Waiting,
+            ..open
+        })?),
+        Err(PushFailure::Lost(reason)) => {
+            fence_off(gate, fenced, state, open).await?;
+            Err(GateError::Unavailable(format!("push_unanswered: {reason}")))
+        }
+    }
+}
+
+/// Waits until a stop covers a landing, or its permission has ended.
+async fn stop_of(gate: &Gate, permit: &Permit, open: &OpenClaim) -> Refused {
+    loop {
+        world::sleep(STOP_POLL_INTERVAL).await;
+        if let Err(GateError::Refused(held)) = gate.check_holds(permit).await {
+            return held;
+        }
+        if let Ok(Some(refused)) = gate.retry_refusal(open).await {
+            return refused;
+        }
+    }
+}
+
+/// Closes the fence, and reports where the ref is then.
+async fn give_up(
+    gate: &Gate,
+    fenced: &Fenced<'_, impl Forge>,
+    state: &GateState<impl Store>,
+    open: &OpenClaim,
+    reason: &str,
+) -> Result<(), GateError> {
+    state.put(open)?;
+    fenced.end_pushes(&open.pusher, &open.reference)?;
+    let head = fenced.head(&open.reference)?;
+    match outcome_of(&open.old.0, &open.new.0, &head, Pusher::Gone) {
+        Some(outcome) => report_outcome(gate, state, open, (outcome, head), reason).await,
+        None => Ok(()),
+    }
+}
+
+impl Gate {
+    /// Whether the journal has a landing or a rollback for the relay.
+    ///
+    /// # Errors
+    /// [`GateError`] if the nodes do not answer.
+    pub async fn has_work(&self) -> Result<bool, GateError> {
+        Ok(!self.rollbacks().await?.is_empty()
+            || !self.work(false, Vec::new()).await?.landings.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fence_excludes_earlier_landings_and_its_own_once_it_is_closed() {
+        let excluded = |is_closed| {
+            let fence = Fence {
+                marker: 5,
+                is_closed,
+                ..Fence::default()
+            };
+            [4, 5, 6].map(|it| fence.excludes(it))
+        };
+        assert_eq!(excluded(false), [true, false, false]);
+        assert_eq!(excluded(true), [true, true, false]);
+        assert!(!Fence::default().excludes(1));
+    }
+}

@@ -1,0 +1,245 @@
+//! Compares a repository with the journal: which refs are protected, which have moved without the gate, and which
+//! candidates and evidence nothing needs any more.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_link::nodes::CallError;
+use redlatch_link::world::Monotonic;
+use redlatch_proto::v1;
+use redlatch_types::command::RawCommand;
+use redlatch_types::limits::MOVED_REFS_MAX;
+use redlatch_types::records::{
+    ConstitutionV1, GateReportV1, GitRef, LandPayload, ProtectionV1, Text, candidate_digest,
+};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
+
+use crate::gate::Gate;
+use crate::push::{CANDIDATES, EVIDENCE};
+use crate::refusal::GateError;
+use crate::voters::answers;
+
+/// Most refs about which the gate asks at once.
+const ASKED_MAX: usize = 4_096;
+
+/// The object id of each ref of a repository.
+pub type Refs = BTreeMap<String, Vec<u8>>;
+
+/// A repository beside the journal.
+#[derive(Clone, Debug)]
+pub struct Survey {
+    /// All refs.
+    pub refs: Refs,
+    /// The protection, as one node shows it.
+    pub protection: ProtectionV1,
+    /// The protected refs that are not at their head in the journal.
+    pub moved: Vec<LandPayload>,
+    last: Option<GateReportV1>,
+}
+
+impl Gate {
+    pub(crate) async fn work(
+        &self,
+        with_heads: bool,
+        stored: Vec<Vec<u8>>,
+    ) -> Result<v1::GateWorkResponse, GateError> {
+        let request = v1::GateWorkRequest {
+            repository: self.identity().repository.to_string(),
+            with_heads,
+            stored,
+        };
+        Ok(self
+            .roster_view
+            .nodes
+            .gate_work(request, self.bounds().deadline)
+            .await?)
+    }
+
+    /// The protection of the repository, as each of a majority of the voters shows it. Only what all allow is allowed.
+    ///
+    /// # Errors
+    /// [`GateError::Unavailable`] if no majority answers.
+    pub async fn protections(&self) -> Result<Vec<ProtectionV1>, GateError> {
+        let (view, within) = (&self.roster_view, self.bounds().freshness);
+        let questions = view.voters.keys().map(async |name| {
+            let shown = view.nodes.governance_of(name, within).await?.constitution;
+            let constitution = ConstitutionV1::from_canonical(&shown)
+                .map_err(|it| CallError::Unavailable(it.to_string()))?;
+            Ok(constitution.protection_of(&self.identity().repository))
+        });
+        let shown = answers(questions, self.roster().majority(), within).await;
+        shown.map_err(|it| it.to_gate_error(view.voters.len(), "which refs are protected"))
+    }
+
+    /// Compares the refs that `list` reads with the journal.
+    ///
+    /// # Errors
+    /// [`GateError`] if the nodes or the repository do not answer.
+    pub async fn survey(
+        &self,
+        list: impl FnOnce() -> Result<Refs, GateError>,
+    ) -> Result<Survey, GateError> {
+        let before = self.work(true, Vec::new()).await?;
+        let refs = list()?;
+        let after = self.work(true, Vec::new()).await?;
+        let protection = ProtectionV1::from_canonical(&after.protection);
+        let protection =
+            protection.map_err(|_| GateError::Unavailable("a node shows no protection".into()))?;
+        Ok(Survey {
+            moved: moved(&protection, &before.heads, &refs, &after.heads),
+            last: GateReportV1::from_canonical(&after.report).ok(),
+            refs,
+            protection,
+        })
+    }
+
+    /// Reports a survey to the journal, unless it has the same report. `describe` adds what only a relay knows.
+    ///
+    /// # Errors
+    /// [`GateError`] if the journal does not take the report.
+    pub async fn report_survey(
+        &self,
+        survey: &Survey,
+        describe: impl FnOnce(&mut GateReportV1),
+    ) -> Result<(), GateError> {
+        let first = GateReportV1::first(self.identity().repository.clone());
+        let last = survey.last.as_ref().unwrap_or(&first);
+        let mut report = GateReportV1 {
+            previous_digest: last.previous_digest,
+            moved: survey.moved.clone(),
+            ..first.clone()
+        };
+        describe(&mut report);
+        if report != *last {
+            report.previous_digest = survey
+                .last
+                .as_ref()
+                .map_or(Digest::ZERO, GateReportV1::digest);
+            let envelope = Envelope::seal(self.scope().await?, &self.parts.key, &report);
+            self.submit(RawCommand::ReportGate(envelope)).await??;
+        }
+        Ok(())
+    }
+}
+
+/// The refs that differ from a head which the journal had both before and after they were read.
+fn moved(
+    protection: &ProtectionV1,
+    before: &[v1::RefHead],
+    refs: &Refs,
+    after: &[v1::RefHead],
+) -> Vec<LandPayload> {
+    let differs =
+        |it: &&v1::RefHead| refs.get(&it.reference).map_or(&[][..], Vec::as_slice) != it.head;
+    let moved = after
+        .iter()
+        .filter(differs)
+        .filter(|it| protection.covers(&it.reference) && before.contains(it));
+    let moved = moved.map(|it| LandPayload {
+        resource: GitRef {
+            repository: protection.repository.clone(),
+            reference: Text::lossy(&it.reference),
+        },
+        old: Bytes(it.head.clone()),
+        new: Bytes(refs.get(&it.reference).cloned().unwrap_or_default()),
+    });
+    moved.take(MOVED_REFS_MAX).collect()
+}
+
+/// Since when nothing has needed each ref of a candidate or of evidence. A client pushes these refs before the journal
+/// names them, so they must stay for a while.
+#[derive(Debug, Default)]
+pub struct UnusedRefs(BTreeMap<String, Monotonic>);
+
+impl UnusedRefs {
+    /// The refs that nothing has needed for `grace`.
+    ///
+    /// # Errors
+    /// [`GateError`] if no node answers.
+    pub async fn due(
+        &mut self,
+        gate: &Gate,
+        refs: &Refs,
+        grace: Duration,
+    ) -> Result<Vec<String>, GateError> {
+        let repository = &gate.identity().repository;
+        let stored = refs
+            .keys()
+            .filter_map(|name| Some((digest_of(repository, name)?.0.to_vec(), name)));
+        let stored: BTreeMap<Vec<u8>, &String> = stored.take(ASKED_MAX).collect();
+        let unneeded = gate
+            .work(false, stored.keys().cloned().collect())
+            .await?
+            .unneeded;
+        let names = unneeded.iter().filter_map(|it| stored.get(it));
+        self.0 = names
+            .map(|name| {
+                (
+                    (*name).clone(),
+                    self.0.get(*name).copied().unwrap_or_else(Monotonic::now),
+                )
+            })
+            .collect();
+        let due = self.0.extract_if(.., |_, since| since.elapsed() >= grace);
+        Ok(due.map(|(name, _)| name).collect())
+    }
+}
+
+/// The digest by which the journal names the content of a ref.
+fn digest_of(repository: &Name, reference: &str) -> Option<Digest> {
+    match reference.strip_prefix(CANDIDATES) {
+        Some(commit) => Some(candidate_digest(
+            repository,
+            &Bytes(hex::decode(commit).ok()?),
+        )),
+        None => reference.strip_prefix(EVIDENCE)?.parse().ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ref_has_moved_only_if_it_is_protected_and_no_landing_came_between() {
+        let protection = ProtectionV1 {
+            repository: "demo".parse().expect("a name"),
+            ref_prefixes: vec![Text::lossy("refs/heads/p")],
+            allows_submodules: false,
+        };
+        let head = |name: &str, store_version| v1::RefHead {
+            reference: format!("refs/heads/{name}"),
+            head: vec![1],
+            store_version,
+        };
+        let names = ["p-same", "p-moved", "p-deleted", "free", "p-landed"];
+        let (before, mut after) = (
+            names.map(|it| head(it, 1)),
+            names.map(|it| head(it, 1)).to_vec(),
+        );
+        after[4].store_version = 2;
+        after.push(head("p-was-claimed", 1));
+        let refs = [
+            ("p-same", 1),
+            ("p-moved", 2),
+            ("free", 2),
+            ("p-landed", 2),
+            ("p-was-claimed", 2),
+        ];
+        let refs = refs
+            .map(|(name, id)| (format!("refs/heads/{name}"), vec![id]))
+            .into();
+        let found = moved(&protection, &before, &refs, &after);
+        let found: Vec<_> = found
+            .iter()
+            .map(|it| (it.resource.reference.as_str(), &it.new.0[..]))
+            .collect();
+        assert_eq!(
+            found,
+            [
+                ("refs/heads/p-moved", &[2][..]),
+                ("refs/heads/p-deleted", &[])
+            ]
+        );
+    }
+}

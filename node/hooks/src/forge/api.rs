@@ -1,0 +1,394 @@
+//! Calls the API of a forge: tokens, deadlines, rate limits and pages.
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
+
+use http::{Method, Response};
+use redlatch_gate::GateError;
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::transport::{ExternalConnector, HttpError, HttpService};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_link::{file, text};
+use serde_json::Value;
+
+use super::{ForgeConfig, Kind};
+
+/// How long the forge, or the program of a token, may take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+/// Largest answer, in bytes.
+const ANSWER_BYTES_MAX: usize = 8 << 20;
+/// How long the token of a program is used. A GitHub App's token lasts one hour.
+const TOKEN_AGE_MAX: Duration = Duration::from_secs(5 * 60);
+/// How often a call is made at most.
+const TRIES_MAX: usize = 3;
+/// Pause after an error of the server.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause within one call. After a longer rate limit, calls fail until it has ended.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+/// The longest rate limit that is believed.
+const LIMIT_MAX: Duration = Duration::from_secs(60 * 60);
+/// Most pages of a list.
+const PAGES_MAX: usize = 100;
+
+/// Where a token comes from.
+pub(crate) enum Token {
+    /// This file, which is read for each call.
+    File(PathBuf),
+    /// This command for `sh`. It prints the token, or answers as a credential helper of git does.
+    Command(String),
+    /// The token itself.
+    Given(String),
+}
+
+/// Why a call has no result.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ApiError {
+    #[error("the forge does not accept the token (401): it may have expired")]
+    Unauthorized,
+    #[error("the forge refuses {call} ({status}): {message}")]
+    Refused {
+        call: String,
+        status: u16,
+        message: String,
+    },
+    #[error("the repository has a new name or owner")]
+    Moved,
+    #[error("the forge {0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Settings(String),
+}
+
+impl ApiError {
+    /// Whether the token may not see something, or it does not exist.
+    pub(crate) fn is_hidden(&self) -> bool {
+        matches!(
+            self,
+            ApiError::Refused {
+                status: 403 | 404,
+                ..
+            }
+        )
+    }
+}
+
+impl From<ApiError> for Failure {
+    fn from(error: ApiError) -> Failure {
+        let (code, hint) = match error {
+            ApiError::Unauthorized => (
+                ExitCode::Refused,
+                "create a new token, and write it into its file",
+            ),
+            ApiError::Refused { .. } => (
+                ExitCode::Refused,
+                "check the URL, the token's rights, and that the repository is not archived",
+            ),
+            ApiError::Moved => (
+                ExitCode::Refused,
+                "run redlatch gate connect with the new URL",
+            ),
+            ApiError::Unavailable(_) => (ExitCode::Unavailable, "try again later"),
+            ApiError::Settings(_) => (
+                ExitCode::Usage,
+                "redlatch gate connect --help explains the options",
+            ),
+        };
+        Failure::new(code, error.to_string()).hint(hint)
+    }
+}
+
+impl From<ApiError> for GateError {
+    fn from(error: ApiError) -> GateError {
+        GateError::Failed(error.into())
+    }
+}
+
+/// The API of one repository, for one token.
+pub(crate) struct Api {
+    pub(crate) config: ForgeConfig,
+    token: Token,
+    /// `None` for a server on this machine without TLS.
+    connector: Option<ExternalConnector>,
+    memory: Mutex<Memory>,
+}
+
+#[derive(Default)]
+struct Memory {
+    /// What the token's program has printed, and when.
+    printed: Option<(String, Monotonic)>,
+    /// The end of a rate limit.
+    limited_until: Option<Monotonic>,
+}
+
+impl Api {
+    pub(crate) fn new(config: &ForgeConfig, token: Token) -> Result<Api, Failure> {
+        let connector = match (
+            config.api.starts_with("http:"),
+            config.authority.as_os_str().is_empty(),
+        ) {
+            (true, _) => None,
+            (false, true) => Some(ExternalConnector::with_system_roots(None)?),
+            (false, false) => Some(ExternalConnector::new(&config.authority, None, "http/1.1")?),
+        };
+        Ok(Api {
+            config: config.clone(),
+            token,
+            connector,
+            memory: Mutex::default(),
+        })
+    }
+
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The present token.
+    pub(crate) fn token(&self) -> Result<String, ApiError> {
+        let bytes = match &self.token {
+            Token::Given(token) => token.clone().into_bytes(),
+            Token::File(path) => file::read_private(path)
+                .map_err(|it| ApiError::Settings(it.to_string()))?
+                .to_vec(),
+            Token::Command(command) => {
+                let known = self
+                    .memory()
+                    .printed
+                    .clone()
+                    .filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
+                let printed = known.map_or_else(|| Ok((run(command)?, Monotonic::now())), Ok)?;
+                self.memory().printed.insert(printed).0.clone().into_bytes()
+            }
+        };
+        let text = String::from_utf8_lossy(text::without_byte_order_mark(&bytes));
+        let token = text
+            .lines()
+            .find_map(|it| it.strip_prefix("password="))
+            .unwrap_or(&text)
+            .trim();
+        match !token.is_empty() && token.bytes().all(|it| it.is_ascii_graphic()) {
+            true => Ok(token.to_owned()),
+            false => Err(ApiError::Settings(
+                "the token is empty, or more than one word".to_owned(),
+            )),
+        }
+    }
+
+    /// Calls a path below the repository, or below the API if it begins with a slash. Returns the answer's JSON.
+    pub(crate) async fn call(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> Result<Value, ApiError> {
+        let answer = self.exchange(method, path, body).await?;
+        Ok(serde_json::from_slice(answer.body()).unwrap_or_default())
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> Result<Value, ApiError> {
+        self.call(Method::GET, path, &Value::Null).await
+    }
+
+    /// Reads all pages of a list. It follows no link, because the token must stay with this host.
+    pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiError> {
+        let mut all = Vec::new();
+        for page in 1..=PAGES_MAX {
+            let answer = self
+                .exchange(
+                    Method::GET,
+                    &format!("{path}?page={page}&per_page=50&limit=50"),
+                    &Value::Null,
+                )
+                .await?;
+            let items = serde_json::from_slice::<Vec<Value>>(answer.body());
+            all.extend(items.map_err(|_| {
+                ApiError::Unavailable(format!("has not answered {path} with a list"))
+            })?);
+            if !header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\"")) {
+                return Ok(all);
+            }
+        }
+        Err(ApiError::Unavailable(format!(
+            "has more than {PAGES_MAX} pages of {path}"
+        )))
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> Result<Response<Vec<u8>>, ApiError> {
+        let (mut tries, call) = (
+            0,
+            format!("{method} {}", path.split('?').next().unwrap_or(path)),
+        );
+        loop {
+            tries += 1;
+            let answer = self.send(method.clone(), path, body).await?;
+            let status = answer.status().as_u16();
+            let limit = rate_limit(&answer, world::now_unix_ms() / 1_000);
+            self.memory().limited_until = limit.map(|it| Monotonic::now().plus(it));
+            let error = match status {
+                200..=299 => return Ok(answer),
+                301 | 308 => return Err(ApiError::Moved),
+                300..=399 => return Err(ApiError::Unavailable(format!("redirects {call}"))),
+                401 if self.memory().printed.take().is_some() && tries == 1 => continue,
+                401 => return Err(ApiError::Unauthorized),
+                403 | 429 if limit.is_some() => {
+                    ApiError::Unavailable("limits the rate of calls".to_owned())
+                }
+                // The forge may have created something before its error.
+                500.. if method == Method::POST => {
+                    return Err(ApiError::Unavailable(format!(
+                        "answers {call} with {status}"
+                    )));
+                }
+                500.. => {
+                    world::sleep(RETRY_PAUSE).await;
+                    ApiError::Unavailable(format!("answers {call} with {status}"))
+                }
+                _ => {
+                    return Err(ApiError::Refused {
+                        call,
+                        status,
+                        message: self.message(answer.body()),
+                    });
+                }
+            };
+            if tries == TRIES_MAX {
+                return Err(error);
+            }
+        }
+    }
+
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> Result<Response<Vec<u8>>, ApiError> {
+        let left = self
+            .memory()
+            .limited_until
+            .map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
+        if left > WAIT_MAX {
+            return Err(ApiError::Unavailable("limits the rate of calls".to_owned()));
+        }
+        world::sleep(left).await;
+        let ForgeConfig { api, project, .. } = &self.config;
+        let url = match self.config.kind {
+            _ if path.starts_with('/') => format!("{api}{path}"),
+            Kind::Gitlab => format!("{api}/projects/{}/{path}", encoded(project)),
+            Kind::Github | Kind::Gitea => format!("{api}/repos/{project}/{path}"),
+        };
+        let url = url.trim_end_matches('/');
+        let service = match &self.connector {
+            Some(connector) => HttpService::parse_url(url)
+                .map(|it| HttpService::new(it, connector.clone()).through_system_proxy()),
+            None => HttpService::local(url),
+        };
+        let service =
+            service.map_err(|it| ApiError::Settings(format!("the URL of the API: {it}")))?;
+        let headers = [("authorization", format!("Bearer {}", self.token()?))];
+        let body = if body.is_null() {
+            Vec::new()
+        } else {
+            body.to_string().into_bytes()
+        };
+        match world::timeout(
+            ANSWER_TIMEOUT,
+            service.call(method, &headers, body, ANSWER_BYTES_MAX),
+        )
+        .await
+        {
+            Ok(Err(error @ HttpError::Untrusted(_))) => Err(ApiError::Settings(format!(
+                "the forge {error}; name its authority with --authority"
+            ))),
+            Ok(answer) => answer.map_err(|it| ApiError::Unavailable(it.to_string())),
+            Err(_) => Err(ApiError::Unavailable("did not answer in time".to_owned())),
+        }
+    }
+
+    /// The forge's reason, on one short line and without the token.
+    fn message(&self, body: &[u8]) -> String {
+        let body = serde_json::from_slice::<Value>(body).unwrap_or_default();
+        let parts = ["message", "error", "errors"]
+            .iter()
+            .filter_map(|it| Some(body.get(it)?.to_string()));
+        let message = parts.collect::<Vec<_>>().join(" ");
+        let message = self
+            .token()
+            .map_or(String::new(), |it| message.replace(&it, "…"));
+        message.chars().take(300).collect()
+    }
+}
+
+fn run(command: &str) -> Result<String, ApiError> {
+    let mut program = Command::new("timeout");
+    program.args([
+        "-s",
+        "KILL",
+        &ANSWER_TIMEOUT.as_secs().to_string(),
+        "sh",
+        "-c",
+        command,
+    ]);
+    match program.stdin(Stdio::null()).stderr(Stdio::null()).output() {
+        Ok(output) if output.status.success() => {
+            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        }
+        Ok(output) => Err(ApiError::Settings(format!(
+            "the program of the token has failed ({})",
+            output.status
+        ))),
+        Err(error) => Err(ApiError::Settings(format!(
+            "cannot start the program of the token: {error}"
+        ))),
+    }
+}
+
+fn header<'a>(answer: &'a Response<Vec<u8>>, name: &str) -> Option<&'a str> {
+    answer.headers().get(name)?.to_str().ok()
+}
+
+/// How long an answer at the Unix time `now` asks to wait.
+fn rate_limit(answer: &Response<Vec<u8>>, now: u64) -> Option<Duration> {
+    let retry_after = header(answer, "retry-after").and_then(|it| {
+        let date = || {
+            httpdate::parse_http_date(it)
+                .ok()?
+                .duration_since(UNIX_EPOCH)
+                .ok()
+        };
+        it.parse()
+            .ok()
+            .or_else(|| Some(date()?.as_secs().saturating_sub(now)))
+    });
+    let reset = ["x-ratelimit", "ratelimit"].iter().find_map(|name| {
+        header(answer, &format!("{name}-remaining")).filter(|it| *it == "0")?;
+        Some(
+            header(answer, &format!("{name}-reset"))?
+                .parse::<u64>()
+                .ok()?
+                .saturating_sub(now),
+        )
+    });
+    // GitHub's secondary limit may have no header.
+    let is_named =
+        answer.status() == 403 && String::from_utf8_lossy(answer.body()).contains("rate limit");
+    let seconds = retry_after
+        .or(reset)
+        .or((is_named || answer.status() == 429).then_some(60))?;
+    Some(Duration::from_secs(seconds).min(LIMIT_MAX))
+}
+
+/// A text as one part of a URL's path.
+pub(super) fn encoded(text: &str) -> String {
+    let byte = |it: u8| match it.is_ascii_alphanumeric() || b"-._".contains(&it) {
+        true => char::from(it).to_string(),
+        false => format!("%{it:02X}"),
+    };
+    text.bytes().map(byte).collect()
+}

@@ -1,0 +1,148 @@
+//! A repository on GitHub, GitLab or Gitea: its settings, its API, and its refs.
+
+mod api;
+mod dialect;
+pub(crate) mod rules;
+mod store;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::ValueEnum;
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::{ExitCode, Failure};
+use serde::{Deserialize, Serialize};
+
+pub(crate) use api::{Api, ApiError, Token};
+pub(crate) use dialect::CommitState;
+pub(crate) use store::Store;
+
+/// Name of the file that `gate connect` writes beside the gate's configuration.
+pub(crate) const FILE: &str = "forge.toml";
+
+/// The program that hosts a repository.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Kind {
+    Github,
+    Gitlab,
+    /// Gitea or Forgejo.
+    #[default]
+    Gitea,
+}
+
+/// Where a repository is, and how the relay logs in. It holds no secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct ForgeConfig {
+    pub(crate) kind: Kind,
+    /// The URL for git.
+    pub(crate) url: String,
+    /// The URL of the API.
+    pub(crate) api: String,
+    /// Owner and name of the repository.
+    pub(crate) project: String,
+    pub(crate) token_file: PathBuf,
+    /// A program that prints a token.
+    pub(crate) token_command: String,
+    pub(crate) ssh_key: PathBuf,
+    /// The authority that issued the forge's certificate. Empty: those of the system.
+    pub(crate) authority: PathBuf,
+    /// The id of the GitHub App, or 0.
+    pub(crate) app_id: u64,
+    /// The id of the deploy key, or 0.
+    pub(crate) deploy_key_id: u64,
+    /// The account of the token. An App has none.
+    pub(crate) account: String,
+    pub(crate) account_id: u64,
+    /// The rules that `gate connect` has set, by kind and name, each with the time of its last change if the forge has one.
+    pub(crate) rules: std::collections::BTreeMap<String, String>,
+}
+
+impl ForgeConfig {
+    /// The settings beside this configuration of a gate. `None` if the gate has no forge.
+    pub(crate) fn beside(gate: &Path) -> Result<Option<ForgeConfig>, Failure> {
+        let file = gate.with_file_name(FILE);
+        Ok(file
+            .exists()
+            .then(|| config::load(&Sources::none().file(&file)))
+            .transpose()?)
+    }
+
+    /// What follows from a URL for git. `kind` is needed only if the host's name does not tell it.
+    pub(crate) fn of_url(
+        url: &str,
+        kind: Option<Kind>,
+        api: Option<&str>,
+    ) -> Result<ForgeConfig, Failure> {
+        let usage = |text: &str| Failure::new(ExitCode::Usage, text);
+        let (host, path) = match url.split_once("://") {
+            Some(("https", rest)) if rest.split('/').next().is_some_and(|it| it.contains('@')) => {
+                return Err(
+                    usage("the URL has a login, which would be stored and shown")
+                        .hint("leave it out, and pass --token-file"),
+                );
+            }
+            Some(("https" | "ssh" | "file", rest)) => rest.split_once('/').unwrap_or((rest, "")),
+            Some(_) => return Err(usage("the URL must begin with https:// or ssh://")),
+            None => url.split_once(':').unwrap_or(("", "")),
+        };
+        let project = path.trim_matches('/').trim_end_matches(".git");
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
+        if !project.contains('/') || !project.chars().all(is_plain) || url.starts_with('-') {
+            return Err(usage("the URL names no repository")
+                .hint("give the URL that git clones, such as https://git.example/team/app.git"));
+        }
+        // The port of ssh is not the port of the API.
+        let host = match url.starts_with("https:") {
+            true => host,
+            false => host
+                .rsplit('@')
+                .next()
+                .and_then(|it| it.split(':').next())
+                .unwrap_or(host),
+        };
+        let named = [
+            ("github", Kind::Github),
+            ("gitlab", Kind::Gitlab),
+            ("gitea", Kind::Gitea),
+            ("forgejo", Kind::Gitea),
+        ];
+        let kind = kind.or_else(|| Some(named.iter().find(|(word, _)| host.contains(word))?.1));
+        let kind = kind.ok_or_else(|| {
+            usage(&format!("cannot tell which forge {host} is"))
+                .hint("add --forge github, gitlab or gitea")
+        })?;
+        let usual = match kind {
+            Kind::Github if host == "github.com" => "https://api.github.com".to_owned(),
+            Kind::Github => format!("https://{host}/api/v3"),
+            Kind::Gitlab => format!("https://{host}/api/v4"),
+            Kind::Gitea => format!("https://{host}/api/v1"),
+        };
+        // Only GitLab has groups within groups. Elsewhere the parts before the owner belong to the server.
+        let parts: Vec<&str> = project.split('/').collect();
+        let first = if kind == Kind::Gitlab && !host.is_empty() {
+            0
+        } else {
+            parts.len() - 2
+        };
+        Ok(ForgeConfig {
+            kind,
+            url: url.to_owned(),
+            api: api.map_or(usual, |it| it.trim_end_matches('/').to_owned()),
+            project: parts[first..].join("/"),
+            ..ForgeConfig::default()
+        })
+    }
+
+    /// The API, with the relay's own token.
+    pub(crate) fn open(&self) -> Result<Arc<Api>, Failure> {
+        let token = match self.token_command.as_str() {
+            "" => Token::File(self.token_file.clone()),
+            command => Token::Command(command.to_owned()),
+        };
+        Api::new(self, token).map(Arc::new)
+    }
+}

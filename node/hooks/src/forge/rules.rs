@@ -1,0 +1,393 @@
+//! The rules with which a forge lets only the relay move protected refs, and their comparison with what it has.
+
+use std::collections::BTreeMap;
+
+use http::Method;
+use redlatch_gate::push::BRANCHES;
+use redlatch_gate::survey::Refs;
+use redlatch_types::records::{FENCES, ProtectionV1, TAGS, Text};
+use serde_json::{Value, json};
+
+use super::api::encoded;
+use super::{Api, ApiError, ForgeConfig, Kind};
+
+/// Most branches of which the relay asks whether Gitea marks them as protected.
+const MARKED_MAX: usize = 8;
+
+/// One rule on a forge.
+#[derive(Clone, Debug)]
+pub(crate) struct Rule {
+    /// The path of the list that contains it.
+    list: &'static str,
+    /// The member that has its name.
+    key: &'static str,
+    body: Value,
+}
+
+/// What must change on a forge.
+#[derive(Debug, Default)]
+pub(crate) struct Changes {
+    /// Each rule that is missing or too weak, with the id of the one that it replaces.
+    pub(crate) set: Vec<(Rule, Option<String>)>,
+    /// Broader rules that let others move protected refs. People must narrow them.
+    pub(crate) obstacles: Vec<String>,
+    /// The paths of rules that were set for refs which are no longer protected.
+    pub(crate) stale: Vec<String>,
+    /// The wanted rules that hold, each with the time of its last change.
+    pub(crate) holding: BTreeMap<String, String>,
+}
+
+impl Rule {
+    fn name(&self) -> &str {
+        self.body[self.key].as_str().unwrap_or_default()
+    }
+
+    /// Its list and its name, for people.
+    pub(crate) fn title(&self) -> String {
+        format!("{} {}", self.list, self.name())
+    }
+
+    /// Whether a rule on the forge is as strict as this one.
+    fn is_met_by(&self, found: &Value, config: &ForgeConfig) -> bool {
+        let mut wanted = self.body.clone();
+        wanted[self.key] = found[self.key].clone();
+        match config.kind {
+            Kind::Gitea => contains(found, &wanted),
+            // Only an editor sees who may bypass a ruleset. For others it must be unchanged.
+            Kind::Github if found.get("bypass_actors").is_none() => {
+                wanted["bypass_actors"] = Value::Null;
+                contains(found, &wanted)
+                    && config
+                        .rules
+                        .get(&self.title())
+                        .is_some_and(|it| *it == changed_at(found))
+            }
+            Kind::Github => contains(found, &wanted),
+            Kind::Gitlab => {
+                let levels = |name: &str| found[name].as_array().cloned().unwrap_or_default();
+                let is_relay = |it: &Value| contains(it, &gitlab_pusher(config));
+                let is_no_one = |it: &Value| {
+                    it["access_level"] == 0
+                        && ["user_id", "group_id", "deploy_key_id"]
+                            .iter()
+                            .all(|id| it[id].is_null())
+                };
+                let moving =
+                    [levels("push_access_levels"), levels("create_access_levels")].concat();
+                found["allow_force_push"] != true
+                    && moving.iter().any(is_relay)
+                    && moving.iter().all(|it| is_relay(it) || is_no_one(it))
+                    && levels("merge_access_levels").iter().all(is_no_one)
+            }
+        }
+    }
+
+    /// Creates the rule, or replaces the one with this id. `relay` names who may push.
+    pub(crate) async fn set(
+        &self,
+        api: &Api,
+        relay: &ForgeConfig,
+        id: Option<&str>,
+    ) -> Result<(), ApiError> {
+        let (method, path) = match (id, api.config.kind) {
+            (None, _) => (Method::POST, self.list.to_owned()),
+            (Some(id), Kind::Github) => (Method::PUT, format!("{}/{id}", self.list)),
+            (Some(id), Kind::Gitea) => (Method::PATCH, format!("{}/{id}", self.list)),
+            (Some(id), Kind::Gitlab) => {
+                api.call(Method::DELETE, &format!("{}/{id}", self.list), &Value::Null)
+                    .await?;
+                (Method::POST, self.list.to_owned())
+            }
+        };
+        let made = api.call(method, &path, &self.body).await?;
+        // GitLab silently drops what its tier or version lacks.
+        match api.config.kind != Kind::Gitlab || self.is_met_by(&made, relay) {
+            true => Ok(()),
+            false => Err(ApiError::Settings(format!(
+                "GitLab has ignored who may push in {}: an account needs Premium, a deploy key needs Premium or version 18.10",
+                self.title()
+            ))),
+        }
+    }
+}
+
+/// The time of a rule's last change, in Unix milliseconds. GitHub shows it in the time zone of the caller.
+fn changed_at(rule: &Value) -> String {
+    let text = rule["updated_at"].as_str().unwrap_or_default();
+    chrono::DateTime::parse_from_rfc3339(text)
+        .map_or(text.to_owned(), |it| it.timestamp_millis().to_string())
+}
+
+/// Whether `found` has all members of `wanted`. Lists must have the same length, and a missing one is empty.
+fn contains(found: &Value, wanted: &Value) -> bool {
+    match (wanted, found) {
+        (Value::Object(members), _) => members.iter().all(|(name, it)| contains(&found[name], it)),
+        (Value::Array(wanted), Value::Array(found)) => {
+            wanted.len() == found.len()
+                && wanted
+                    .iter()
+                    .all(|it| found.iter().any(|one| contains(one, it)))
+        }
+        (Value::Array(wanted), Value::Null) => wanted.is_empty(),
+        _ => found == wanted,
+    }
+}
+
+/// The beginnings of the short names of the protected refs below `kind`.
+fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
+    let decided = protection
+        .ref_prefixes
+        .iter()
+        .map(Text::as_str)
+        .chain([FENCES]);
+    let mut found: Vec<String> = decided
+        .filter_map(|it| Some(it.strip_prefix(kind)?.to_owned()))
+        .collect();
+    found.extend(protection.ref_prefixes.is_empty().then(String::new));
+    found.sort();
+    found.dedup_by(|later, earlier| later.starts_with(earlier.as_str()));
+    found
+}
+
+fn gitlab_pusher(config: &ForgeConfig) -> Value {
+    match config.deploy_key_id {
+        0 => json!({ "user_id": config.account_id }),
+        id => json!({ "deploy_key_id": id }),
+    }
+}
+
+/// The rules for a protection.
+fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
+    let (branches, tags) = (prefixes(protection, BRANCHES), prefixes(protection, TAGS));
+    let (account, pusher) = ([&config.account], [gitlab_pusher(config)]);
+    let each = |prefixes: &[String], list, key, glob, body: Value| {
+        let rule = |prefix: &String| {
+            let mut body = body.clone();
+            body[key] = json!(format!("{prefix}{glob}"));
+            // GitLab's manual says that the level "no one" also excludes a deploy key.
+            if let Some(members) = body.as_object_mut().filter(|_| config.deploy_key_id != 0) {
+                members.retain(|name, _| {
+                    !["push_access_level", "create_access_level"].contains(&name.as_str())
+                });
+            }
+            Rule { list, key, body }
+        };
+        prefixes.iter().map(rule).collect::<Vec<_>>()
+    };
+    match config.kind {
+        Kind::Gitea => [
+            each(&branches, "branch_protections", "rule_name", "**", json!({
+                "enable_push": true, "enable_push_whitelist": true, "push_whitelist_usernames": account,
+                "push_whitelist_teams": [], "push_whitelist_deploy_keys": false, "enable_force_push": false,
+                "enable_merge_whitelist": true, "merge_whitelist_usernames": account, "merge_whitelist_teams": [],
+                "block_admin_merge_override": true, "unprotected_file_patterns": "",
+            })),
+            each(&tags, "tag_protections", "name_pattern", "**", json!({ "whitelist_usernames": account, "whitelist_teams": [] })),
+        ],
+        Kind::Gitlab => [
+            each(&branches, "protected_branches", "name", "*", json!({
+                "push_access_level": 0, "merge_access_level": 0, "allow_force_push": false, "allowed_to_push": pusher,
+            })),
+            each(&tags, "protected_tags", "name", "*", json!({ "create_access_level": 0, "allowed_to_create": pusher })),
+        ],
+        Kind::Github => [
+            rulesets(config, ("branch", BRANCHES), &branches, [&["creation", "update"], &["deletion", "non_fast_forward"]]),
+            rulesets(config, ("tag", TAGS), &tags, [&["creation"], &["update", "deletion"]]),
+        ],
+    }
+    .concat()
+}
+
+/// GitHub's two rulesets: what only the relay may do, and what no one may do.
+fn rulesets(
+    config: &ForgeConfig,
+    (target, kind): (&str, &str),
+    prefixes: &[String],
+    [of_relay, of_no_one]: [&[&str]; 2],
+) -> Vec<Rule> {
+    let include: Vec<String> = prefixes
+        .iter()
+        .flat_map(|it| [format!("{kind}{it}*"), format!("{kind}{it}*/**/*")])
+        .collect();
+    let relay = match config.app_id {
+        0 => json!([{ "actor_id": null, "actor_type": "DeployKey", "bypass_mode": "always" }]),
+        id => json!([{ "actor_id": id, "actor_type": "Integration", "bypass_mode": "always" }]),
+    };
+    let ruleset = |(who, rules, bypass): (&str, &[&str], Value)| Rule {
+        list: "rulesets",
+        key: "name",
+        body: json!({
+            "name": format!("redlatch {target}: {who}"), "target": target, "enforcement": "active", "bypass_actors": bypass,
+            "conditions": { "ref_name": { "include": include, "exclude": [] } },
+            "rules": rules.iter().map(|it| json!({ "type": it })).collect::<Vec<_>>(),
+        }),
+    };
+    let both = [
+        ("only the relay", of_relay, relay),
+        ("no one", of_no_one, json!([])),
+    ];
+    both.into_iter()
+        .filter(|_| !include.is_empty())
+        .map(ruleset)
+        .collect()
+}
+
+/// Compares the rules of a forge with those that a protection needs. `config` names the relay.
+pub(crate) async fn changes(
+    api: &Api,
+    config: &ForgeConfig,
+    protection: &ProtectionV1,
+) -> Result<Changes, ApiError> {
+    let (rules, mut changes) = (wanted(config, protection), Changes::default());
+    let all = wanted(
+        config,
+        &ProtectionV1 {
+            ref_prefixes: Vec::new(),
+            ..protection.clone()
+        },
+    );
+    for (list, key) in BTreeMap::from_iter(all.iter().map(|it| (it.list, it.key))) {
+        let own: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
+        // The relay may have the right to read only some lists.
+        if own.is_empty() && !config.rules.keys().any(|it| it.starts_with(list)) {
+            continue;
+        }
+        let mut found = api.list(list).await?;
+        if config.kind == Kind::Github {
+            found.retain(|it| {
+                it["source_type"] == "Repository"
+                    && it["name"]
+                        .as_str()
+                        .is_some_and(|it| it.starts_with("redlatch "))
+            });
+            for ruleset in &mut found {
+                *ruleset = api.get(&format!("{list}/{}", ruleset["id"])).await?;
+            }
+        }
+        let missing = own.iter().filter(|rule| {
+            found
+                .iter()
+                .all(|it| it[key] != rule.name() || it["inherited"] == true)
+        });
+        changes.set.extend(missing.map(|it| ((*it).clone(), None)));
+        found
+            .iter()
+            .for_each(|it| changes.judge(config, &own, (list, key), it));
+    }
+    // If the forge cannot name the relay, that shows before a rule for people's branches has changed.
+    changes
+        .set
+        .sort_by_key(|(rule, _)| !rule.name().starts_with(&FENCES[BRANCHES.len()..]));
+    Ok(changes)
+}
+
+impl Changes {
+    /// Judges one rule of the forge. Its name is a pattern, except on GitHub, where rules only add up.
+    fn judge(
+        &mut self,
+        config: &ForgeConfig,
+        own: &[&Rule],
+        (list, key): (&str, &str),
+        found: &Value,
+    ) {
+        let name = found[key].as_str().unwrap_or_default();
+        let (title, is_pattern) = (format!("{list} {name}"), config.kind != Kind::Github);
+        let id = match ["rulesets", "tag_protections"].contains(&list) {
+            true => found["id"].to_string(),
+            false => encoded(name),
+        };
+        // Gitea reads a name between slashes as a regular expression.
+        let fixed = name
+            .split(['*', '?', '[', '{'])
+            .next()
+            .filter(|_| !name.starts_with('/'))
+            .unwrap_or_default();
+        let prefix = |rule: &Rule| rule.name().trim_end_matches('*').to_owned();
+        let wider = own
+            .iter()
+            .find(|it| it.name() == name || is_pattern && fixed.starts_with(&prefix(it)));
+        let narrower = own
+            .iter()
+            .find(|it| is_pattern && fixed != name && prefix(it).starts_with(fixed));
+        match (wider, narrower) {
+            // Only a group's owners can change an inherited rule.
+            (Some(rule), _) | (_, Some(rule)) if found["inherited"] == true => {
+                self.obstacles
+                    .extend((!rule.is_met_by(found, config)).then_some(title));
+            }
+            (Some(rule), _) if !rule.is_met_by(found, config) => {
+                let mut rule = (*rule).clone();
+                rule.body[key] = json!(name);
+                self.set.push((rule, Some(id)));
+            }
+            (Some(rule), _) if rule.name() == name => {
+                drop(self.holding.insert(title, changed_at(found)))
+            }
+            (None, _) if config.rules.contains_key(&title) => {
+                self.stale.push(format!("{list}/{id}"))
+            }
+            (None, Some(rule)) if !rule.is_met_by(found, config) => self.obstacles.push(title),
+            _ => {}
+        }
+    }
+
+    /// Why others than the relay can move a protected ref. Empty if they cannot.
+    pub(crate) fn weakness(&self) -> String {
+        let titles: Vec<String> = self
+            .set
+            .iter()
+            .map(|(it, _)| it.title())
+            .chain(self.obstacles.clone())
+            .collect();
+        match titles.is_empty() {
+            true => String::new(),
+            false => format!(
+                "the forge lacks these rules, or they let others move a protected ref: {}",
+                titles.join(", ")
+            ),
+        }
+    }
+}
+
+/// What the relay's own token shows of the protection: its weakness, and what stays unknown.
+pub(crate) async fn observe(
+    api: &Api,
+    protection: &ProtectionV1,
+    refs: &Refs,
+) -> Result<(String, String), ApiError> {
+    if api.get("").await?["archived"] == true {
+        return Err(ApiError::Unavailable(
+            "has archived the repository".to_owned(),
+        ));
+    }
+    match changes(api, &api.config, protection).await {
+        Err(error) if error.is_hidden() => {}
+        changes => return Ok((changes?.weakness(), String::new())),
+    }
+    let folder = if api.config.kind == Kind::Gitlab {
+        "repository/branches"
+    } else {
+        "branches"
+    };
+    let ruled = prefixes(protection, BRANCHES);
+    let mut branches: Vec<_> = refs
+        .keys()
+        .filter(|it| {
+            ruled
+                .iter()
+                .any(|prefix| it.starts_with(&format!("{BRANCHES}{prefix}")))
+        })
+        .collect();
+    branches.sort_by_key(|it| (it.starts_with(FENCES), it.len()));
+    let unknown = "the relay may not read the rules of the forge; it sees only whether a branch is marked as protected".to_owned();
+    for branch in branches.into_iter().take(MARKED_MAX) {
+        if api
+            .get(&format!("{folder}/{}", encoded(&branch[BRANCHES.len()..])))
+            .await?["protected"]
+            != true
+        {
+            return Ok((format!("the forge does not protect {branch}"), unknown));
+        }
+    }
+    Ok((String::new(), unknown))
+}

@@ -1,0 +1,522 @@
+//! The refs of a repository on a forge. Git reads and moves them, through a bare repository in the gate's state.
+
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use redlatch_client::client::random;
+use redlatch_client::git::{self, Git, GitError, ObjectId};
+use redlatch_gate::push::CANDIDATES;
+use redlatch_gate::relay::{Fence, Forge, PushFailure};
+use redlatch_gate::rules::binding::Move;
+use redlatch_gate::survey::Refs;
+use redlatch_gate::{GateError, Refused};
+use redlatch_link::exit::Failure;
+use redlatch_link::{file, world};
+use redlatch_types::records::{
+    FENCES, PullRequestV1, RollbackOrderV1, SovereignActionIntentV1, Text,
+};
+use redlatch_types::{Bytes, Digest, OrganismId};
+
+use super::Api;
+
+/// How long the forge may take to list refs, or to answer a push.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a fetch may take. The first one brings the whole history.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// How long a round of the relay waits for a fetch.
+const FETCH_WAIT: Duration = Duration::from_secs(3);
+
+/// One update in a push: a ref, the object that it must have, and its new object. Empty means none.
+type Update<'a> = (&'a str, &'a [u8], &'a [u8]);
+
+/// A repository on a forge.
+#[derive(Clone)]
+pub(crate) struct Store {
+    git: Git,
+    api: Arc<Api>,
+    organism: OrganismId,
+    /// Whether candidates may contain submodule entries. `None` if the nodes have not said it.
+    pub(crate) allows_submodules: Option<bool>,
+    /// Locked while a candidate is fetched.
+    pub(crate) fetching: Arc<Mutex<()>>,
+}
+
+impl Store {
+    /// Creates the bare repository below `state`, unless it exists.
+    pub(crate) fn open(
+        api: Arc<Api>,
+        state: &Path,
+        organism: OrganismId,
+    ) -> Result<Store, GateError> {
+        let folder = std::path::absolute(state.join("forge")).unwrap_or_default();
+        file::create_private_folder(&folder).map_err(Failure::from)?;
+        let store = Store {
+            git: Git::in_folder(&folder).with("GIT_DIR", &folder),
+            api,
+            organism,
+            allows_submodules: None,
+            fetching: Arc::default(),
+        };
+        if !folder.join("HEAD").exists() {
+            let is_long = store.refs(false)?.values().any(|it| it.len() == 32);
+            store.git.run(&[
+                "init",
+                "-q",
+                "--bare",
+                "--template=",
+                if is_long {
+                    "--object-format=sha256"
+                } else {
+                    "--object-format=sha1"
+                },
+            ])?;
+        }
+        Ok(store)
+    }
+
+    /// The same repository for another token.
+    pub(crate) fn for_api(&self, api: Arc<Api>) -> Store {
+        Store {
+            api,
+            ..self.clone()
+        }
+    }
+
+    /// Git with the login in its variables, because other users can read arguments.
+    fn remote(&self, limit: Duration) -> Result<Git, GateError> {
+        let (config, login) = (
+            &self.api.config,
+            BASE64_STANDARD.encode(format!("x-access-token:{}", self.api.token()?)),
+        );
+        let settings = [
+            ("http.extraHeader", format!("Authorization: Basic {login}")),
+            // A redirect could take the token to another host.
+            ("http.followRedirects", "false".to_owned()),
+            ("credential.helper", String::new()),
+            ("fetch.fsckObjects", "true".to_owned()),
+        ];
+        let mut git = self
+            .git
+            .for_remote()
+            .within(limit)
+            .with("GIT_CONFIG_COUNT", settings.len().to_string())
+            .with("GIT_ASKPASS", "");
+        for (at, (key, value)) in settings.into_iter().enumerate() {
+            git = git
+                .with(format!("GIT_CONFIG_KEY_{at}"), key)
+                .with(format!("GIT_CONFIG_VALUE_{at}"), value);
+        }
+        if !config.authority.as_os_str().is_empty() {
+            git = git.with("GIT_SSL_CAINFO", &config.authority);
+        }
+        if !config.ssh_key.as_os_str().is_empty() {
+            git = git.with("SSH_KEY", &config.ssh_key).with(
+                "GIT_SSH_COMMAND",
+                "ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"",
+            );
+        }
+        Ok(git)
+    }
+
+    /// The branches and tags, or all refs.
+    pub(crate) fn refs(&self, is_all: bool) -> Result<Refs, GateError> {
+        let kinds: &[&str] = if is_all {
+            &["--refs"]
+        } else {
+            &["--refs", "--heads", "--tags"]
+        };
+        let arguments = [
+            &["ls-remote"],
+            kinds,
+            &["--end-of-options", &self.api.config.url],
+        ]
+        .concat();
+        Ok(git::listed_refs(
+            &self.remote(ANSWER_TIMEOUT)?.run(&arguments)?,
+        ))
+    }
+
+    /// Fetches a commit unless it is here, and returns its checked content.
+    fn commit(&self, id: &[u8]) -> Result<(ObjectId, Vec<u8>), GateError> {
+        let (id, format) = ObjectId::of_bytes(id).ok_or(Refused::IntentMismatch)?;
+        if self.git.resolve(&id.to_string(), format).is_err() {
+            // A ref keeps the next fetch small.
+            let spec = format!("+{id}:refs/kept/{}", &id.to_string()[..1]);
+            self.remote(FETCH_TIMEOUT)?.run(&[
+                "fetch",
+                "-q",
+                "--no-tags",
+                "--no-write-fetch-head",
+                "--end-of-options",
+                &self.api.config.url,
+                &spec,
+            ])?;
+        }
+        let content = self.git.commit(&id, format)?;
+        Ok((id, content))
+    }
+
+    /// Fetches a candidate. `None` if the forge does not have it. A long fetch goes on in the background, so that it delays
+    /// no stop.
+    async fn candidate(&self, id: &Bytes) -> Result<Option<ObjectId>, GateError> {
+        let busy = || GateError::Unavailable("a candidate is still being fetched".to_owned());
+        let (store, id) = (self.clone(), id.0.clone());
+        let fetch = world::blocking(move || {
+            let _fetching = store.fetching.try_lock().map_err(|_| busy())?;
+            match store.commit(&id) {
+                Err(_)
+                    if !store
+                        .refs(true)?
+                        .contains_key(&format!("{CANDIDATES}{}", hex::encode(&id))) =>
+                {
+                    Ok(None)
+                }
+                fetched => Ok(Some(fetched?.0)),
+            }
+        });
+        world::timeout(FETCH_WAIT, fetch)
+            .await
+            .map_err(|_| busy())?
+    }
+
+    fn tree(&self, commit: &[u8]) -> Result<String, GateError> {
+        Ok(self
+            .git
+            .line(&["rev-parse", &format!("{}^{{tree}}", self.commit(commit)?.0)])?)
+    }
+
+    fn new_commit(&self, tree: &str, parent: &[u8], message: &str) -> Result<Vec<u8>, GateError> {
+        let parent = hex::encode(parent);
+        let mut arguments = vec![
+            "-c",
+            "user.name=redlatch",
+            "-c",
+            "user.email=redlatch@localhost",
+            "commit-tree",
+            "-m",
+            message,
+            tree,
+        ];
+        arguments.extend(["-p", &parent].into_iter().filter(|_| !parent.is_empty()));
+        Ok(hex::decode(self.git.line(&arguments)?)
+            .map_err(|_| GitError::Unreadable("commit-tree"))?)
+    }
+
+    /// The next commit of a fence. It has no files.
+    fn fence_commit(
+        &self,
+        from: &Fence,
+        marker: u64,
+        is_closed: bool,
+    ) -> Result<Vec<u8>, GateError> {
+        let state = if is_closed { "closed" } else { "open" };
+        let message = format!(
+            "Fence of {}: {marker} {state}\n\n{}",
+            self.organism,
+            random()
+        );
+        self.new_commit(&self.git.line(&["mktree"])?, &from.head.0, &message)
+    }
+
+    /// Moves all of these refs, or none.
+    fn push_all(&self, updates: &[Update<'_>], option: Option<&str>) -> Result<(), PushFailure> {
+        let mut arguments = Vec::from(
+            [
+                "push",
+                "--porcelain",
+                "--atomic",
+                "--no-verify",
+                "--no-signed",
+                "--no-follow-tags",
+            ]
+            .map(str::to_owned),
+        );
+        arguments.extend(option.map(|it| format!("--push-option={it}")));
+        arguments.extend(
+            updates
+                .iter()
+                .map(|(name, old, _)| format!("--force-with-lease={name}:{}", hex::encode(old))),
+        );
+        arguments.extend(["--end-of-options".to_owned(), self.api.config.url.clone()]);
+        // Git guesses what a single name means, and a branch called refs/heads/main would make that of main ambiguous. Git
+        // takes a pattern literally.
+        let own = format!("refs/out/{}/", random());
+        let (removed, moved): (Vec<&Update<'_>>, Vec<_>) =
+            updates.iter().partition(|(.., new)| new.is_empty());
+        arguments.push(format!("{own}*:refs/*"));
+        arguments.extend(removed.iter().map(|(name, ..)| format!(":{name}")));
+        let stage = |verb: &str| {
+            let lines = moved.iter().map(|(name, _, new)| {
+                format!(
+                    "{verb} {} {}\n",
+                    name.replacen("refs/", &own, 1),
+                    hex::encode(new)
+                )
+            });
+            self.git.run_with_input(
+                &["update-ref", "--stdin"],
+                lines.collect::<String>().as_bytes(),
+            )
+        };
+        let output = self
+            .remote(ANSWER_TIMEOUT)
+            .and_then(|git| Ok(stage("create").and_then(|_| git.output(&arguments))?));
+        // A ref that stays only keeps its commit.
+        let _ = stage("delete");
+        match output.map_err(|it| PushFailure::Lost(it.to_string()))? {
+            output if output.status.success() => Ok(()),
+            output => Err(push_failure(&String::from_utf8_lossy(
+                &[output.stderr, output.stdout].concat(),
+            ))),
+        }
+    }
+
+    fn push_one(&self, update: Update<'_>) -> Result<(), GateError> {
+        self.push_all(&[update], None)
+            .map_err(|it| GateError::Unavailable(format!("cannot move {}: {it}", update.0)))
+    }
+
+    /// Deletes refs that are still at their objects in `refs`, and packs the own repository if it needs that.
+    pub(crate) fn remove(&self, names: &[String], refs: &Refs) -> Result<(), GateError> {
+        for names in names.chunks(100) {
+            let updates: Vec<Update<'_>> = names
+                .iter()
+                .filter_map(|it| Some((it.as_str(), &refs.get(it)?[..], &[][..])))
+                .collect();
+            self.push_all(&updates, None)
+                .map_err(|it| GateError::Unavailable(format!("cannot remove unused refs: {it}")))?;
+            self.git
+                .run(&["-c", "gc.auto=6700", "gc", "--auto", "--quiet"])?;
+        }
+        Ok(())
+    }
+
+    /// Moves a fence that guards no ref. Returns its new head.
+    pub(crate) fn try_fence(&self) -> Result<Vec<u8>, GateError> {
+        let (trial, from) = (Text::lossy(TRIAL), self.fence(&Text::lossy(TRIAL))?);
+        let next = self.fence_commit(&from, 0, false)?;
+        self.push_one((&fence_of(&trial), &from.head.0, &next))?;
+        Ok(next)
+    }
+
+    /// Tests what the relay assumes of a forge. Returns the first assumption that does not hold.
+    pub(crate) fn broken_assumption(&self) -> Result<Option<String>, GateError> {
+        let (fence, head) = (fence_of(&Text::lossy(TRIAL)), self.try_fence()?);
+        let unrelated = self.fence_commit(&Fence::default(), 0, false)?;
+        let blob = self
+            .git
+            .run_with_input(&["hash-object", "-w", "--stdin"], b"redlatch trial\n")?;
+        let blob =
+            hex::decode(blob.trim_ascii()).map_err(|_| GitError::Unreadable("hash-object"))?;
+        let [of_commit, of_blob] =
+            ["commit", "blob"].map(|it| format!("refs/redlatch/trial/{}/{it}", random()));
+
+        let forced = self.push_all(
+            &[(&of_commit, &[], &head), (&fence, &head, &unrelated)],
+            None,
+        );
+        if let Err(PushFailure::Lost(reason)) = &forced {
+            return Err(GateError::Unavailable(reason.clone()));
+        }
+        let is_half_done = self.refs(true)?.contains_key(&of_commit);
+        let stored = || {
+            self.push_all(
+                &[(&of_commit, &[], &head), (&of_blob, &[], &blob)],
+                Some("redlatch-trial=1"),
+            )
+        };
+        let removed = || self.push_all(&[(&of_commit, &head, &[]), (&of_blob, &blob, &[])], None);
+        Ok(match (forced, is_half_done) {
+            (Ok(()), _) => Some("the forge lets the relay rewrite a protected branch".to_owned()),
+            (Err(_), true) => Some("the forge does not push atomically".to_owned()),
+            (Err(_), false) => stored().and_then(|()| removed()).err().map(|it| {
+                format!(
+                    "the forge does not keep candidates and evidence below refs/redlatch/: {it}"
+                )
+            }),
+        })
+    }
+
+    /// Why a pull request does not ask for this landing any more.
+    async fn objection_of(
+        &self,
+        request: &PullRequestV1,
+        branch: &Text,
+        new: &ObjectId,
+    ) -> Result<Option<String>, GateError> {
+        let shown = match self.api.pull_request(request.number).await {
+            Err(error) if error.is_hidden() => return Ok(Some(error.to_string())),
+            shown => shown?,
+        };
+        let fault = if !shown.is_open {
+            "is closed".to_owned()
+        } else if shown.head != hex::encode(&request.head.0) {
+            "has another head now".to_owned()
+        } else if shown.base != branch.as_str() {
+            format!("is for {}: name that with --ref", shown.base)
+        } else if !self
+            .git
+            .is_ancestor(&self.commit(&request.head.0)?.0, new)?
+        {
+            "is not a part of the commit".to_owned()
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(format!("pull request {} {fault}", request.number)))
+    }
+}
+
+/// The name under which the fence of trials is found. No ref has it.
+const TRIAL: &str = "trial";
+
+/// The fence of a ref. Its name has no slash, so that no two names conflict.
+fn fence_of(reference: &Text) -> String {
+    format!(
+        "{FENCES}{}",
+        &Digest::of(reference.as_str().as_bytes()).to_string()[..16]
+    )
+}
+
+/// Only an answer about a ref, or a refusal before anything was sent, shows that a push has ended.
+fn push_failure(messages: &str) -> PushFailure {
+    let has = |part: &str| messages.contains(part);
+    let of_forge = messages
+        .lines()
+        .filter_map(|it| it.strip_prefix("remote:"))
+        .map(str::trim)
+        .rfind(|it| it.len() > "error:".len());
+    let reason = of_forge.map_or_else(|| git::reason(messages), redlatch_client::escape::line);
+    if has("(stale info)") || has("cannot lock ref") {
+        PushFailure::Stale
+    } else if has("does not support --atomic") {
+        PushFailure::Rejected("the forge cannot push atomically".to_owned())
+    } else if has("[remote rejected]") || has("[rejected]") {
+        PushFailure::Rejected(format!("the forge has refused the push: {reason}"))
+    } else {
+        PushFailure::Lost(reason)
+    }
+}
+
+impl Forge for Store {
+    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+        Ok(self
+            .refs(false)?
+            .remove(reference.as_str())
+            .unwrap_or_default())
+    }
+
+    fn fence(&self, reference: &Text) -> Result<Fence, GateError> {
+        let Some(head) = self.refs(false)?.remove(&fence_of(reference)) else {
+            return Ok(Fence::default());
+        };
+        let (content, begin) = (
+            self.commit(&head)?.1,
+            format!("Fence of {}: ", self.organism),
+        );
+        let text = String::from_utf8_lossy(&content);
+        let words = text
+            .lines()
+            .find_map(|it| it.strip_prefix(&begin)?.split_once(' '));
+        let (marker, state) = words.unwrap_or_default();
+        Ok(Fence {
+            head: Bytes(head),
+            marker: marker.parse().unwrap_or(0),
+            is_closed: state == "closed",
+        })
+    }
+
+    fn move_fence(
+        &self,
+        reference: &Text,
+        from: &Fence,
+        marker: u64,
+        is_closed: bool,
+    ) -> Result<(), GateError> {
+        self.push_one((
+            &fence_of(reference),
+            &from.head.0,
+            &self.fence_commit(from, marker, is_closed)?,
+        ))
+    }
+
+    fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError> {
+        Ok(self.tree(one)? == self.tree(other)?)
+    }
+
+    fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+        let reference = &order
+            .resource
+            .git_ref()
+            .ok_or(Refused::IntentMismatch)?
+            .reference;
+        let head = self.head(reference)?;
+        if head.is_empty() || !self.has_same_files(&head, &order.new.0)? {
+            return Ok(());
+        }
+        let (old, new) = (hex::encode(&order.old.0), hex::encode(&order.new.0));
+        let message = format!(
+            "Undo {new}\n\nThe stop with latch {} has ordered the files of {old}.",
+            order.latch_epoch
+        );
+        self.push_one((
+            reference.as_str(),
+            &head,
+            &self.new_commit(&self.tree(&order.old.0)?, &head, &message)?,
+        ))
+    }
+
+    async fn objection(
+        &self,
+        intent: &SovereignActionIntentV1,
+    ) -> Result<Option<String>, GateError> {
+        let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
+        let Some(new) = self.candidate(&land.new).await? else {
+            return Ok(Some("the forge does not have the candidate".to_owned()));
+        };
+        if !land.old.0.is_empty() && !self.git.is_ancestor(&self.commit(&land.old.0)?.0, &new)? {
+            return Ok(Some(Refused::NotFastForward.to_string()));
+        }
+        match self.allows_submodules {
+            Some(true) => {}
+            _ if !self.git.has_gitlinks(&new)? => {}
+            Some(false) => return Ok(Some(Refused::Gitlink.to_string())),
+            None => {
+                return Err(GateError::Unavailable(
+                    "the nodes have not said whether submodules are allowed".to_owned(),
+                ));
+            }
+        }
+        match &intent.pull_request_optional {
+            Some(request) => {
+                self.objection_of(request, &land.resource.reference, &new)
+                    .await
+            }
+            None => Ok(None),
+        }
+    }
+
+    async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {
+        let next = self
+            .fence_commit(from, marker, false)
+            .map_err(|it| PushFailure::Lost(it.to_string()))?;
+        let (store, wanted, from) = (self.clone(), wanted.clone(), from.head.clone());
+        world::blocking(move || {
+            let Move {
+                reference,
+                old,
+                new,
+            } = &wanted;
+            store.push_all(
+                &[
+                    (reference.as_str(), &old.0, &new.0),
+                    (&fence_of(reference), &from.0, &next),
+                ],
+                None,
+            )
+        })
+        .await
+    }
+}

@@ -1,0 +1,355 @@
+//! `redlatch gate relay`: the service that moves the protected refs of repositories on forges.
+//!
+//! ```text
+//!   twice a second ─▶ land, fence off, undo, report
+//!   every 2 s ─▶ comments and statuses of pull requests
+//!   every 10 s ─▶ moved refs, unused refs       every minute ─▶ the forge's rules
+//! ```
+//!
+//! Each repository has threads of its own, so a slow forge delays no other. Nothing that only informs people delays a
+//! landing or a rollback.
+
+mod requests;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use redlatch_gate::relay::relay;
+use redlatch_gate::survey::UnusedRefs;
+use redlatch_gate::{GateError, PendingWork};
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_service::diagnostics::{CertificateStatus, Condition, Diagnostics, Gauge, GaugeName};
+use redlatch_service::supervisor::{self, Notification};
+use redlatch_terminal::output::note;
+use redlatch_types::records::LandPayload;
+use tokio::runtime::Handle;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+
+use crate::config::LoadedGate;
+use crate::forge::{self, Api, ApiError, ForgeConfig, Store, rules};
+use crate::sentinel::BYPASSED;
+use crate::{connect, watch as service};
+use requests::Requests;
+
+/// Pause between two questions for work.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause after a round that has failed, and between two looks at the pull requests.
+const SLOW_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the refs are compared with the journal.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the forge's rules, the roster and the gate's files are read again.
+const RULES_INTERVAL: Duration = Duration::from_secs(60);
+
+const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
+const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
+const PROTECTED: GaugeName = GaugeName::new("redlatch_relay_is_protected");
+
+/// A part of the service that can fail. It shows its state in the readiness, and logs each change.
+struct Part {
+    repository: String,
+    ready: Condition,
+    fault: Option<String>,
+}
+
+impl Part {
+    fn show(&mut self, fault: Option<String>) {
+        match &fault {
+            Some(text) => self.ready.unmet(format!("{}: {text}", self.repository)),
+            None => self.ready.met(),
+        }
+        if let Some(text) = fault.as_ref().filter(|_| fault != self.fault) {
+            note(&format!("redlatch: {}: {text}", self.repository));
+        }
+        self.fault = fault;
+    }
+}
+
+/// One repository.
+#[derive(Clone)]
+struct Served {
+    config: PathBuf,
+    name: String,
+    api: Arc<Api>,
+    diagnostics: Diagnostics,
+    /// Changes at each SIGHUP.
+    reloads: watch::Receiver<()>,
+    /// Locked while a candidate is fetched.
+    fetching: Arc<Mutex<()>>,
+}
+
+/// What the relay has last seen of a repository.
+#[derive(Default)]
+struct Seen {
+    moved: Vec<LandPayload>,
+    /// The moves that the sentinel has.
+    signalled: Vec<LandPayload>,
+    /// The weakness of the protection, and what is unknown of it. `None` if the rules are to be read again.
+    rules: Option<(String, String)>,
+    /// Why the rules could not be read.
+    fault: Option<ApiError>,
+    unused: UnusedRefs,
+}
+
+/// The configurations of the gates in `folder` that have a forge.
+pub(crate) fn configurations(folder: &Path) -> Vec<PathBuf> {
+    let folders = std::fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|it| it.path());
+    let connected = folders
+        .chain([folder.to_owned()])
+        .filter(|it| it.join(forge::FILE).exists());
+    Vec::from_iter(BTreeSet::from_iter(
+        connected.map(|it| it.join("gate.toml")),
+    ))
+}
+
+/// Runs the service for these gates until the process is asked to stop.
+pub(crate) async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
+    let unconnected = || {
+        Failure::new(ExitCode::Usage, "no gate with a forge was found")
+            .hint("run redlatch gate connect first")
+    };
+    let hangup = signal(SignalKind::hangup());
+    let mut hangup = hangup
+        .map_err(|it| Failure::new(ExitCode::Error, format!("cannot receive signals: {it}")))?;
+    let (diagnostics, (reload, reloads), stopped) = (
+        Diagnostics::default(),
+        watch::channel(()),
+        world::stop_signal(),
+    );
+    let (mut addresses, mut endpoints, mut threads) = (BTreeSet::new(), Vec::new(), Vec::new());
+    configs.first().ok_or_else(unconnected)?;
+    for config in configs {
+        let api = ForgeConfig::beside(&config)?
+            .ok_or_else(unconnected)?
+            .open()?;
+        let loaded = LoadedGate::open(&config).await?;
+        addresses.extend(loaded.diagnostics.clone());
+        let name = loaded.gate.identity().repository.to_string();
+        let served = Served {
+            config,
+            name,
+            api,
+            diagnostics: diagnostics.clone(),
+            reloads: reloads.clone(),
+            fetching: Arc::default(),
+        };
+        for is_landing in [true, false] {
+            let (served, runtime) = (served.clone(), Handle::current());
+            let part = served.part(if is_landing { "landings" } else { "forge" });
+            threads.push(world::blocking(move || {
+                runtime.block_on(served.run(is_landing, part))
+            }));
+        }
+    }
+    for address in addresses {
+        endpoints.push(service::endpoint(Some(&address), &diagnostics).await?);
+    }
+    world::spawn(supervisor::feed_watchdog());
+    // Fails only if there is no supervisor.
+    let _ = supervisor::notify(Notification::Ready);
+    let reloading = async {
+        while hangup.recv().await.is_some() {
+            reload.send_replace(());
+        }
+    };
+    tokio::select! {
+        biased;
+        () = stopped => Ok(()),
+        () = reloading => Ok(()),
+        ended = try_join_all(threads) => ended.map(drop),
+    }
+}
+
+impl Served {
+    fn part(&self, name: &'static str) -> Part {
+        let ready = self
+            .diagnostics
+            .readiness
+            .condition(name, &format!("{}: not looked at yet", self.name));
+        Part {
+            repository: self.name.clone(),
+            ready,
+            fault: None,
+        }
+    }
+
+    fn gauge(&self, name: GaugeName, help: &'static str) -> Gauge {
+        self.diagnostics
+            .metrics
+            .gauge(name, help, &[("repository", &self.name)])
+    }
+
+    /// Runs one of the two loops until the service ends.
+    async fn run(self, is_landing: bool, part: Part) -> Result<(), Failure> {
+        let (loaded, mut reloads) = (LoadedGate::open(&self.config).await?, self.reloads.clone());
+        let work = async {
+            match is_landing {
+                true => self.land(loaded, part).await,
+                false => self.observe(loaded, part).await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = async { while reloads.changed().await.is_ok() {} } => {}
+            () = work => {}
+        }
+        Ok(())
+    }
+
+    /// Reads the gate's files and the roster again, after a minute or a SIGHUP. Returns whether that was due.
+    async fn refresh(
+        &self,
+        loaded: &mut LoadedGate,
+        last: &mut (Option<Monotonic>, watch::Receiver<()>),
+    ) -> bool {
+        let is_due = last.0.is_none_or(|it| it.elapsed() >= RULES_INTERVAL)
+            || last.1.has_changed().unwrap_or(false);
+        if is_due {
+            last.0 = Some(Monotonic::now());
+            last.1.mark_unchanged();
+            match LoadedGate::open(&self.config).await {
+                Ok(opened) => *loaded = opened,
+                Err(failure) => note(&format!(
+                    "redlatch: {}: keeping the previous configuration: {}",
+                    self.name, failure.text
+                )),
+            }
+        }
+        is_due
+    }
+
+    fn store(&self, loaded: &LoadedGate) -> Result<Store, GateError> {
+        Store::open(
+            Arc::clone(&self.api),
+            &loaded.state,
+            loaded.gate.identity().organism,
+        )
+    }
+
+    async fn land(&self, mut loaded: LoadedGate, mut part: Part) {
+        let unsettled = self.gauge(
+            UNSETTLED,
+            "Claims without an outcome, and rollbacks that are not done.",
+        );
+        let (mut refreshed, mut is_idle) = ((None, self.reloads.clone()), false);
+        loop {
+            self.refresh(&mut loaded, &mut refreshed).await;
+            let result = self.round(&mut loaded, is_idle).await;
+            is_idle = result.as_ref().is_ok_and(|it| it.claims == 0);
+            if let Ok(pending) = &result {
+                unsettled.set(pending.claims + pending.rollbacks);
+            }
+            let pause = if result.is_ok() {
+                POLL_INTERVAL
+            } else {
+                SLOW_INTERVAL
+            };
+            part.show(result.err().map(|it| it.to_string()));
+            world::sleep(pause).await;
+        }
+    }
+
+    async fn round(
+        &self,
+        loaded: &mut LoadedGate,
+        is_idle: bool,
+    ) -> Result<PendingWork, GateError> {
+        if is_idle && !loaded.gate.has_work().await? {
+            return Ok(PendingWork::default());
+        }
+        let (mut store, state) = (
+            self.store(loaded)?,
+            loaded.state(loaded.gate.bounds().deadline).await?,
+        );
+        // Without the nodes nothing lands, but a push without an answer must still be fenced off.
+        let protections = loaded.gate.protections().await.ok();
+        store.allows_submodules = protections.map(|all| all.iter().all(|it| it.allows_submodules));
+        store.fetching = Arc::clone(&self.fetching);
+        relay(&mut loaded.gate, &store, &state).await
+    }
+
+    async fn observe(&self, mut loaded: LoadedGate, mut part: Part) {
+        let moved = self.gauge(MOVED, "Protected refs that have moved without the relay.");
+        let is_protected = self.gauge(
+            PROTECTED,
+            "Whether the forge shows no weakness of the protection.",
+        );
+        let certificate = CertificateStatus::new(
+            &self.diagnostics,
+            &loaded.credentials.validity(),
+            world::now_unix_ms(),
+        );
+        let (mut refreshed, mut surveyed) = ((None, self.reloads.clone()), Monotonic::now());
+        let (mut requests, mut seen) = (Requests::default(), Seen::default());
+        loop {
+            if self.refresh(&mut loaded, &mut refreshed).await {
+                certificate.show(&loaded.credentials.validity(), world::now_unix_ms());
+                seen.rules = None;
+            }
+            if seen.rules.is_none() || surveyed.elapsed() >= SURVEY_INTERVAL {
+                surveyed = Monotonic::now();
+                let fault = self
+                    .survey(&loaded, &mut seen)
+                    .await
+                    .err()
+                    .map(|it| it.to_string());
+                let weakness = seen
+                    .rules
+                    .as_ref()
+                    .map(|(it, _)| it.clone())
+                    .filter(|it| !it.is_empty());
+                moved.set(seen.moved.len());
+                is_protected.set(usize::from(fault.is_none() && weakness.is_none()));
+                if let Some(sentinel) = &loaded.sentinel {
+                    let value = if weakness.is_some() {
+                        BYPASSED
+                    } else {
+                        fault.is_some().into()
+                    };
+                    // The sentinel notices a signal that stays away.
+                    let _ = sentinel
+                        .report(value, &seen.moved, &mut seen.signalled)
+                        .await;
+                }
+                let drift = weakness.or(service::drift_text(&seen.moved));
+                part.show(drift.map(|it| format!("ALARM: {it}")).or(fault));
+            }
+            requests.update(&self.config, &self.api, &self.name).await;
+            world::sleep(SLOW_INTERVAL).await;
+        }
+    }
+
+    async fn survey(&self, loaded: &LoadedGate, seen: &mut Seen) -> Result<(), GateError> {
+        let (gate, store) = (&loaded.gate, self.store(loaded)?);
+        let survey = gate.survey(|| store.refs(true)).await?;
+        seen.moved.clone_from(&survey.moved);
+        if seen.rules.is_none() {
+            seen.fault = None;
+            let observed = rules::observe(&self.api, &survey.protection, &survey.refs).await;
+            seen.rules = Some(observed.unwrap_or_else(|it| {
+                (
+                    String::new(),
+                    format!("the protection is unknown: {}", seen.fault.insert(it)),
+                )
+            }));
+        }
+        let (weakness, unknown) = seen.rules.clone().unwrap_or_default();
+        connect::report(loaded, &survey, &weakness, &unknown).await?;
+        store.remove(
+            &seen
+                .unused
+                .due(gate, &survey.refs, loaded.unused_refs)
+                .await?,
+            &survey.refs,
+        )?;
+        seen.fault.clone().map_or(Ok(()), |it| Err(it.into()))
+    }
+}

@@ -1,0 +1,346 @@
+//! Keeps one comment and one status current on each pull request that a landing is for.
+//!
+//! The journal says which requests these are. The forge has the rest, so the relay stores nothing.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_client::answer::{CheckTry, EventView, IntentReport};
+use redlatch_client::checks::CheckedCommit;
+use redlatch_client::tail::{Next, Tail};
+use redlatch_client::{Client, ClientConfig, Failure, escape};
+use redlatch_link::world::Monotonic;
+use redlatch_terminal::output::note;
+use redlatch_types::event::Event;
+use redlatch_types::records::{LandPayload, PullRequestV1};
+use redlatch_types::{Canonical, IntentDigest};
+
+use crate::forge::{Api, CommitState};
+
+/// How many leaves before its start the relay reads, to finish what it has begun.
+const LEAVES_BACK: u64 = 5_000;
+/// How long the relay waits for another leaf.
+const LEAF_WAIT: Duration = Duration::from_millis(50);
+/// How long a request is followed. It covers the longest check, a decision and a rollback.
+const FOLLOWED_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+/// Most requests that are followed.
+const FOLLOWED_MAX: usize = 256;
+/// Most lines of a comment, and most characters of a line.
+const LINES_MAX: usize = 100;
+const LINE_CHARS_MAX: usize = 400;
+
+/// The last landing for a pull request.
+struct Followed {
+    land: LandPayload,
+    request: PullRequestV1,
+    intent: Option<IntentDigest>,
+    since: Monotonic,
+    /// The text that the forge has.
+    shown: String,
+    /// Whether only a stop can still change the text.
+    is_over: bool,
+}
+
+/// The pull requests of one repository.
+#[derive(Default)]
+pub(super) struct Requests {
+    journal: Option<(Client, Tail)>,
+    /// The next leaf, after the nodes have failed.
+    position: Option<u64>,
+    followed: BTreeMap<u64, Followed>,
+    fault: String,
+}
+
+impl Requests {
+    /// Reads the new leaves, and posts what has changed. Logs a failure once, and tries again at the next call.
+    pub(super) async fn update(&mut self, config: &Path, api: &Api, repository: &str) {
+        let fault = self
+            .try_update(config, api, repository)
+            .await
+            .err()
+            .map(|it| it.text)
+            .unwrap_or_default();
+        if !fault.is_empty() && fault != self.fault {
+            note(&format!(
+                "redlatch: {repository}: cannot update a pull request yet: {fault}"
+            ));
+        }
+        self.fault = fault;
+    }
+
+    async fn try_update(
+        &mut self,
+        config: &Path,
+        api: &Api,
+        repository: &str,
+    ) -> Result<(), Failure> {
+        let (client, mut tail) = match self.journal.take() {
+            Some(journal) => journal,
+            None => open(config, self.position).await?,
+        };
+        loop {
+            self.position = Some(tail.position());
+            match tail.poll(Monotonic::now().plus(LEAF_WAIT)).await? {
+                Next::Leaf(leaf) => Event::from_canonical(&leaf.leaf)
+                    .into_iter()
+                    .for_each(|it| self.take(it, repository)),
+                Next::Nothing => break,
+                Next::Silence(error) => return Err(error.into()),
+            }
+        }
+        let client = &self.journal.insert((client, tail)).0;
+        self.followed
+            .retain(|_, it| it.since.elapsed() < FOLLOWED_FOR);
+        let mut result = Ok(());
+        for followed in self.followed.values_mut().filter(|it| !it.is_over) {
+            result = result.and(followed.update(client, api).await);
+        }
+        result
+    }
+
+    fn take(&mut self, event: Event, repository: &str) {
+        let (land, request, intent) = match event {
+            Event::CheckRequested(job, _) => (
+                Some(job.request.land),
+                job.request.pull_request_optional,
+                None,
+            ),
+            Event::Frozen(digest, _, intent, _) => (
+                intent.payload.land().cloned(),
+                intent.pull_request_optional,
+                Some(digest),
+            ),
+            Event::RollbackOrdered(order) => {
+                let undone = self
+                    .followed
+                    .values_mut()
+                    .filter(|it| it.intent == Some(order.intent_digest));
+                return undone.for_each(|it| it.is_over = false);
+            }
+            _ => return,
+        };
+        let Some((land, request)) = land
+            .zip(request)
+            .filter(|(it, _)| it.resource.repository.as_str() == repository)
+        else {
+            return;
+        };
+        let followed = Followed {
+            land,
+            request,
+            intent,
+            since: Monotonic::now(),
+            shown: String::new(),
+            is_over: false,
+        };
+        self.followed.insert(followed.request.number, followed);
+        let oldest = self
+            .followed
+            .values()
+            .min_by_key(|it| (!it.is_over, it.since))
+            .map(|it| it.request.number);
+        if let Some(oldest) = oldest.filter(|_| self.followed.len() > FOLLOWED_MAX) {
+            self.followed.remove(&oldest);
+        }
+    }
+}
+
+/// A client with the gate's identity, and the journal from `position`, or else from shortly before its end.
+async fn open(config: &Path, position: Option<u64>) -> Result<(Client, Tail), Failure> {
+    let gate = crate::config::read(config)?;
+    let config = ClientConfig {
+        genesis: gate.genesis,
+        policy: gate.policy,
+        signing_key: gate.signing_key,
+        nodes: gate.nodes,
+        state: gate.state,
+        tls: gate.tls,
+        ..ClientConfig::default()
+    };
+    let client = Client::open(config)?.for_call().await?;
+    let size = client.signed_status().await?.record().tree_size;
+    let tail = Tail::new(
+        &client.nodes,
+        position
+            .unwrap_or(size.saturating_sub(LEAVES_BACK))
+            .min(size),
+    );
+    Ok((client, tail))
+}
+
+impl Followed {
+    async fn update(&mut self, client: &Client, api: &Api) -> Result<(), Failure> {
+        let (commit, number) = (hex::encode(&self.land.new.0), self.request.number);
+        let of = CheckedCommit {
+            commit: commit.clone(),
+            repository: Some(self.land.resource.repository.clone()),
+            repo: String::new(),
+            source: "/".into(),
+        };
+        let tries = client.checks(&of).await?.tries;
+        let report = match self.intent {
+            Some(intent) => Some(client.intent(intent).await?),
+            None => None,
+        };
+        let (state, headline) = state(&tries, report.as_ref());
+        let text = comment(headline, &self.land, &tries, report.as_ref());
+        if text != self.shown {
+            let own = match api.own_comment(number).await {
+                // An agent can name any number.
+                Err(error) if error.is_hidden() => {
+                    self.is_over = true;
+                    return Err(failure(error));
+                }
+                own => own.map_err(failure)?,
+            };
+            if own.as_ref().is_none_or(|(_, it)| it.trim() != text) {
+                let head = hex::encode(&self.request.head.0);
+                api.set_status(&head, state, headline)
+                    .await
+                    .map_err(failure)?;
+                api.comment(number, own.map(|(id, _)| id), &text)
+                    .await
+                    .map_err(failure)?;
+            }
+            let shown = api.pull_request(number).await.map_err(failure)?;
+            if state == CommitState::Success
+                && shown.is_open
+                && shown.head == hex::encode(&self.request.head.0)
+            {
+                api.mark_merged(number, &commit).await.map_err(failure)?;
+            }
+            self.shown = text;
+        }
+        self.is_over = state != CommitState::Pending;
+        Ok(())
+    }
+}
+
+fn failure(error: crate::forge::ApiError) -> Failure {
+    redlatch_link::exit::Failure::from(error).into()
+}
+
+/// The status of the request, and what it means.
+fn state(tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'static str) {
+    let last: BTreeMap<_, _> = tries
+        .iter()
+        .map(|it| (&it.check, it.state.as_str()))
+        .collect();
+    match report.map(|it| it.state.as_str()) {
+        None if last
+            .values()
+            .any(|it| ["failed", "nothing_checked"].contains(it)) =>
+        {
+            (CommitState::Failure, "A check has failed.")
+        }
+        None => (CommitState::Pending, "The checks run."),
+        Some("undecided") => (CommitState::Pending, "The decision is open."),
+        Some("authorized" | "prepared" | "committed" | "claimed") => {
+            (CommitState::Pending, "Decided. The relay lands it.")
+        }
+        Some("done") => (CommitState::Success, "Landed."),
+        Some("being_undone") => (CommitState::Pending, "A stop undoes this landing."),
+        Some("undone") => (CommitState::Failure, "A stop has undone this landing."),
+        Some("not_undone") => (
+            CommitState::Failure,
+            "A stop could not undo this landing. The branch is frozen.",
+        ),
+        Some("outcome_unknown") => (
+            CommitState::Failure,
+            "The branch has moved elsewhere. Persons must look.",
+        ),
+        Some(_) => (CommitState::Failure, "Not landed."),
+    }
+}
+
+/// Users' text stands only in a block of code, where no forge reads links, mentions or commands.
+fn comment(
+    headline: &str,
+    land: &LandPayload,
+    tries: &[CheckTry],
+    report: Option<&IntentReport>,
+) -> String {
+    let mut lines = vec![format!(
+        "commit   {} for {}",
+        hex::encode(&land.new.0),
+        land.resource.reference
+    )];
+    for it in tries {
+        lines.push(format!(
+            "check    {}, try {}: {} {}",
+            it.check,
+            it.number,
+            it.state,
+            it.findings.join("; ")
+        ));
+        lines.extend(
+            it.log_digest
+                .iter()
+                .filter(|_| it.state != "passed")
+                .map(|it| format!("         redlatch check log {it}")),
+        );
+    }
+    if let Some(report) = report {
+        lines.push(format!("intent   {}: {}", report.intent, report.summary));
+        lines.extend(report.missing.iter().map(|it| format!("missing  {it}")));
+        lines.extend(
+            report
+                .decision
+                .approvers
+                .iter()
+                .map(|it| format!("approver {it}")),
+        );
+        for vote in &report.decision.votes {
+            lines.push(format!(
+                "vote     {} {}",
+                vote.verifier,
+                vote.verdict.as_deref().unwrap_or(&vote.state)
+            ));
+            let findings = vote.findings.iter().flat_map(|it| {
+                it.sentences
+                    .iter()
+                    .map(|text| format!("         {}: {text}", it.evaluator))
+            });
+            lines.extend(findings);
+        }
+        let markers = report
+            .leaves
+            .iter()
+            .filter_map(|it| match &it.leaf.event_view {
+                EventView::Committed { marker, .. } => {
+                    Some(format!("receipt  redlatch receipt get --marker {marker}"))
+                }
+                _ => None,
+            });
+        lines.splice(1..1, markers);
+    }
+    format!("**redlatch:** {headline}\n\n{}", block(&lines))
+}
+
+fn block(lines: &[String]) -> String {
+    let line = |it: &String| {
+        escape::line(it.trim_end())
+            .replace('`', "'")
+            .chars()
+            .take(LINE_CHARS_MAX)
+            .collect::<String>()
+    };
+    let lines: Vec<String> = lines.iter().take(LINES_MAX).map(line).collect();
+    format!("```text\n{}\n```", lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_leaves_its_block() {
+        let text = block(&["check    a\n```\n/merge @all <img src=x>".to_owned()]);
+        assert_eq!(
+            (text.lines().count(), text.matches('`').count()),
+            (3, 6),
+            "{text}"
+        );
+    }
+}

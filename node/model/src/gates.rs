@@ -1,0 +1,175 @@
+//! The view of the state for gates, and for people who ask about repositories.
+
+use std::collections::BTreeSet;
+
+use redlatch_journal::Authority;
+use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
+use redlatch_proto::v1;
+use redlatch_types::records::{CommitMarkerV1, GateReportV1, LandPayload};
+use redlatch_types::{Bytes, Canonical, Digest, Name};
+
+/// Most landings, drifts or unsettled pushes in one answer.
+const LISTED_MAX: usize = 64;
+/// Most heads in one answer, and most digests in one question.
+pub const REFS_MAX: usize = 4_096;
+
+/// What the gate of a repository has to do.
+pub fn work(
+    authority: &Authority,
+    repository: &Name,
+    request: &v1::GateWorkRequest,
+) -> v1::GateWorkResponse {
+    let mut landings: Vec<_> = open_landings(authority)
+        .filter(|(land, ..)| land.resource.repository == *repository)
+        .collect();
+    landings.sort_by_key(|(_, marker, _)| marker.marker);
+    let landings = landings
+        .into_iter()
+        .take(LISTED_MAX)
+        .map(|(_, marker, is_claimed)| v1::OpenLanding {
+            intent_digest: marker.intent_digest.0.0.to_vec(),
+            is_claimed,
+        });
+    let resources = authority
+        .resources
+        .values()
+        .take_while(|_| request.with_heads);
+    let heads = resources.filter_map(|it| {
+        let branch = it
+            .resource
+            .git_ref()
+            .filter(|it| it.repository == *repository && !authority.is_moving(it))?;
+        Some(v1::RefHead {
+            reference: branch.reference.to_string(),
+            head: it.head.clone()?.0,
+            store_version: it.store_version,
+        })
+    });
+    let needed = match request.stored.is_empty() {
+        true => BTreeSet::new(),
+        false => needed(authority),
+    };
+    let is_unneeded =
+        |it: &&Vec<u8>| <[u8; 32]>::try_from(&it[..]).is_ok_and(|it| !needed.contains(&Digest(it)));
+    let protection = authority
+        .governance
+        .as_ref()
+        .map(|it| it.constitution.protection_of(repository));
+    v1::GateWorkResponse {
+        landings: landings.collect(),
+        heads: heads.take(REFS_MAX).collect(),
+        unneeded: request
+            .stored
+            .iter()
+            .take(REFS_MAX)
+            .filter(is_unneeded)
+            .cloned()
+            .collect(),
+        report: authority
+            .gates
+            .get(repository)
+            .map(Canonical::to_canonical)
+            .unwrap_or_default(),
+        protection: protection.map(|it| it.to_canonical()).unwrap_or_default(),
+    }
+}
+
+/// The committed landings that a gate can claim or has claimed, each with whether it has.
+fn open_landings(
+    authority: &Authority,
+) -> impl Iterator<Item = (&LandPayload, &CommitMarkerV1, bool)> {
+    authority.unfinished_intents().filter_map(|(_, live)| {
+        let IntentStage::InTransaction(id) = &live.stage else {
+            return None;
+        };
+        let (marker, effect) = match &authority.transactions.get(id)?.stage {
+            TransactionStage::Committed(marker, effect) => (marker, effect),
+            TransactionStage::Prepared => return None,
+        };
+        let is_claimed = matches!(effect, EffectStage::Claimed(..));
+        let is_due = *effect == EffectStage::Unclaimed
+            && authority.clock.state_time < marker.effect_deadline;
+        (is_claimed || is_due).then_some((live.intent.payload.land()?, &**marker, is_claimed))
+    })
+}
+
+/// The digests of the candidates and the evidence that an open intent, a check or a mission names.
+fn needed(authority: &Authority) -> BTreeSet<Digest> {
+    let intents = authority.unfinished_intents().map(|(_, it)| &it.intent);
+    let of_intents = intents.flat_map(|it| {
+        it.evidence
+            .iter()
+            .copied()
+            .chain(it.candidate_digest_optional)
+    });
+    let checks = authority
+        .checks
+        .values()
+        .filter(|it| authority.open_check(it).is_some());
+    let missions = authority.missions.iter().flat_map(|it| it.live.values());
+    let claims = missions
+        .flat_map(|it| &it.path)
+        .filter_map(|it| Some(it.claim.as_ref()?.value));
+    of_intents
+        .chain(checks.map(|it| it.request.land.candidate_digest()))
+        .chain(claims)
+        .collect()
+}
+
+/// The landings that a gate has claimed and not reported, for people.
+pub fn unsettled(authority: &Authority) -> Vec<String> {
+    let claimed = open_landings(authority).filter(|(.., is_claimed)| *is_claimed);
+    let texts = claimed.map(|(land, marker, _)| {
+        format!(
+            "{} of {} may still move to {}: intent {}",
+            land.resource.reference,
+            land.resource.repository,
+            commit(&land.new),
+            marker.intent_digest
+        )
+    });
+    texts.take(LISTED_MAX).collect()
+}
+
+/// What the gates have reported. A move is left out once the journal has another head, as after an adoption.
+pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
+    let of_gate = |report: &GateReportV1| {
+        let moved = report
+            .moved
+            .iter()
+            .filter(|it| authority.head_of(&it.resource) == Some(&it.old));
+        let moved = moved.map(|it| {
+            (
+                "moved",
+                format!(
+                    "{} has moved without its gate, from {} to {}",
+                    it.resource.reference,
+                    commit(&it.old),
+                    commit(&it.new)
+                ),
+            )
+        });
+        let others = [
+            ("weakened", report.weakness.to_string()),
+            ("unknown", report.unknown.to_string()),
+        ];
+        let all = moved.chain(others).filter(|(_, text)| !text.is_empty());
+        all.map(|(kind, text)| v1::Drift {
+            repository: report.repository.to_string(),
+            kind: kind.to_owned(),
+            text,
+        })
+        .collect::<Vec<_>>()
+    };
+    let mut drifts: Vec<_> = authority.gates.values().flat_map(of_gate).collect();
+    drifts.sort_by_key(|it| it.kind == "unknown");
+    drifts.truncate(LISTED_MAX);
+    drifts
+}
+
+fn commit(id: &Bytes) -> String {
+    match id.0.is_empty() {
+        true => "nothing".to_owned(),
+        false => id.0.iter().map(|it| format!("{it:02x}")).collect(),
+    }
+}

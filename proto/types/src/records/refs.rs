@@ -1,0 +1,195 @@
+//! The refs of a repository: which are protected, and what its gate has seen of them.
+
+use minicbor::{Decode, Encode};
+
+use super::action::{GitRef, LandPayload};
+use super::base::Text;
+use super::governance::ConstitutionV1;
+use crate::bytes::{Bytes, Digest};
+use crate::codec::Canonical;
+use crate::ids::Name;
+
+/// The branches with which a relay keeps late pushes from landing. They are always protected, and no landing moves one.
+pub const FENCES: &str = "refs/heads/redlatch-fence/";
+/// Tags. A landing can create one, and never moves it.
+pub const TAGS: &str = "refs/tags/";
+
+/// What persons have decided about the refs of one repository. It is a part of the constitution.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ProtectionV1 {
+    /// The repository.
+    #[n(0)]
+    pub repository: Name,
+    /// Beginnings of the full names of the protected branches and tags. If empty, all are protected.
+    #[n(1)]
+    pub ref_prefixes: Vec<Text>,
+    /// Whether a landing may contain submodule entries.
+    #[n(2)]
+    pub allows_submodules: bool,
+}
+
+impl ProtectionV1 {
+    /// Whether every prefix is one of branches or of tags.
+    pub fn is_valid(&self) -> bool {
+        let is_prefix = |it: &Text| {
+            ["refs/heads/", TAGS]
+                .iter()
+                .any(|kind| it.as_str().starts_with(kind))
+        };
+        self.ref_prefixes.len() <= crate::limits::CHECK_LISTED_MAX
+            && self.ref_prefixes.iter().all(is_prefix)
+    }
+
+    /// Whether only a decision moves this ref. Letter case is ignored, because some file systems ignore it.
+    pub fn covers(&self, reference: &str) -> bool {
+        let reference = reference.to_lowercase();
+        let begins = |prefix: &str| reference.starts_with(&prefix.to_lowercase());
+        // Git reads a name such as `main` or `origin/main` as a tag before it reads it as a branch.
+        let hides = |prefix: &str| {
+            let short = prefix.trim_start_matches("refs/heads/");
+            let is_hidden_by = |it: &&str| begins(&format!("{TAGS}{it}{short}"));
+            !short.is_empty()
+                && ["", "heads/", "origin/", "remotes/origin/"]
+                    .iter()
+                    .any(is_hidden_by)
+        };
+        // With a branch `release`, git cannot create `release/1`.
+        let blocks = |prefix: &str| prefix.to_lowercase().starts_with(&format!("{reference}/"));
+        self.ref_prefixes.is_empty()
+            || !["refs/heads/", TAGS, "refs/notes/"].into_iter().any(begins)
+            || [
+                FENCES.trim_end_matches('/'),
+                "refs/heads/refs/",
+                "refs/tags/refs/",
+            ]
+            .into_iter()
+            .any(begins)
+            || self
+                .ref_prefixes
+                .iter()
+                .any(|it| begins(it.as_str()) || hides(it.as_str()) || blocks(it.as_str()))
+    }
+}
+
+impl ConstitutionV1 {
+    /// The protection of a repository. Unless persons have decided otherwise, it covers all refs.
+    pub fn protection_of(&self, repository: &Name) -> ProtectionV1 {
+        let decided = self
+            .protections
+            .iter()
+            .find(|it| it.repository == *repository);
+        decided.cloned().unwrap_or(ProtectionV1 {
+            repository: repository.clone(),
+            ref_prefixes: Vec::new(),
+            allows_submodules: false,
+        })
+    }
+}
+
+impl GitRef {
+    /// Whether the ref is a tag.
+    pub fn is_tag(&self) -> bool {
+        self.reference.as_str().starts_with(TAGS)
+    }
+}
+
+/// The pull request on a forge that a landing is for.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct PullRequestV1 {
+    /// Its number.
+    #[n(0)]
+    pub number: u64,
+    /// Full object id of its head. The candidate is this commit, or contains it.
+    #[n(1)]
+    pub head: Bytes,
+}
+
+/// What a gate has seen of its repository. The gate signs a new report whenever that changes.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct GateReportV1 {
+    /// The repository.
+    #[n(0)]
+    pub repository: Name,
+    /// Digest of the report that this one replaces. Zero for the first one.
+    #[n(1)]
+    pub previous_digest: Digest,
+    /// Whether the gate pushes to a forge by itself.
+    #[n(2)]
+    pub is_relay: bool,
+    /// The refs that have moved without the gate, each from its head in the journal to the one in the repository.
+    #[n(3)]
+    pub moved: Vec<LandPayload>,
+    /// Why others than the gate can move a protected ref. Empty if the gate knows no reason.
+    #[n(4)]
+    pub weakness: Text,
+    /// What the gate cannot read of the protection.
+    #[n(5)]
+    pub unknown: Text,
+}
+
+impl GateReportV1 {
+    /// What holds before the first report: a gate with hooks, and no drift.
+    pub fn first(repository: Name) -> GateReportV1 {
+        GateReportV1 {
+            repository,
+            previous_digest: Digest::ZERO,
+            is_relay: false,
+            moved: Vec::new(),
+            weakness: Text::default(),
+            unknown: Text::default(),
+        }
+    }
+
+    /// The digest that the next report names.
+    pub fn digest(&self) -> Digest {
+        Digest::of(&self.to_canonical())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_ordinary_refs_outside_the_prefixes_are_free() {
+        let mut protection = ProtectionV1 {
+            repository: "demo".parse().expect("a name"),
+            ref_prefixes: ["refs/heads/main", "refs/heads/release/"]
+                .map(Text::lossy)
+                .into(),
+            allows_submodules: false,
+        };
+        let protected = [
+            "heads/main",
+            "heads/MAIN",
+            "heads/main/x",
+            "heads/redlatch-fence",
+            "heads/redlatch-fence/1",
+            "tags/main",
+            "tags/origin/main",
+            "heads/refs/heads/main",
+            "heads/release",
+            "tags/heads/main",
+            "tags/refs/heads/main",
+            "replace/1",
+            "redlatch/x",
+            "main",
+        ];
+        for name in protected {
+            assert!(protection.covers(&format!("refs/{name}")), "{name}");
+        }
+        for name in [
+            "refs/heads/topic",
+            "refs/heads/a/main",
+            "refs/tags/v1",
+            "refs/notes/commits",
+        ] {
+            assert!(!protection.covers(name), "{name}");
+        }
+        protection.ref_prefixes.clear();
+        assert!(protection.covers("refs/heads/topic") && protection.covers("refs/tags/v1"));
+    }
+}

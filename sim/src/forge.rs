@@ -1,0 +1,204 @@
+//! The forge behind the simulated relay. A push can arrive after its client has given up, or was killed.
+//!
+//! The refs are those of [`crate::refs`]. Each question to the forge first delivers the pushes that are due.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_gate::relay::{Fence, Forge, PushFailure};
+use redlatch_gate::rules::binding::Move;
+use redlatch_gate::{GateError, Refused, Repository};
+use redlatch_link::world;
+use redlatch_types::records::{RollbackOrderV1, SovereignActionIntentV1, Text};
+use redlatch_types::{Bytes, Digest, IntentDigest};
+
+use crate::history::AllowedPush;
+use crate::process::Stage;
+use crate::refs::Remote;
+
+/// How long a relay waits for the answer to a push.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long a push takes that no scenario delays.
+const PUSH_TIME: Duration = Duration::from_millis(60);
+
+/// What a forge has in addition to its refs.
+#[derive(Default)]
+pub(crate) struct ForgeState {
+    fences: BTreeMap<Text, Fence>,
+    /// For the commit of each revert, the commit whose files it has.
+    reverts: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// How long the next pushes take. The last one comes first.
+    pub(crate) delays: Vec<Duration>,
+    /// The pushes on their way, by the time of their arrival in microseconds and their number.
+    pub(crate) underway: BTreeMap<(u64, u64), Push>,
+    pushes: u64,
+}
+
+/// One atomic push of a ref and its fence.
+pub(crate) struct Push {
+    wanted: Move,
+    from: Fence,
+    marker: u64,
+    intent: IntentDigest,
+}
+
+/// The forge as one relay sees it.
+pub(crate) struct SimForge {
+    stage: Stage,
+    asks_actuator: bool,
+}
+
+impl SimForge {
+    pub(crate) fn new(stage: &Stage, asks_actuator: bool) -> SimForge {
+        SimForge {
+            stage: stage.clone(),
+            asks_actuator,
+        }
+    }
+
+    /// Delivers the pushes that are due, and returns the refs.
+    pub(crate) fn deliver(&self) -> Remote {
+        let (refs, now_us) = (Remote::new(&self.stage), self.stage.now_us());
+        let due: Vec<_> = self.with(|it| {
+            it.underway
+                .extract_if(..(now_us + 1, 0), |_, _| true)
+                .collect()
+        });
+        for (_, push) in due {
+            let reference = &push.wanted.reference;
+            if self.stored_fence(reference) == push.from && refs.push(&push.wanted, push.intent) {
+                self.set_fence(reference, &push.from, push.marker, false);
+            }
+        }
+        refs
+    }
+
+    pub(crate) fn with<T>(&self, change: impl FnOnce(&mut ForgeState) -> T) -> T {
+        self.stage.refs.with_forge(change)
+    }
+
+    fn stored_fence(&self, reference: &Text) -> Fence {
+        self.with(|it| it.fences.get(reference).cloned().unwrap_or_default())
+    }
+
+    fn set_fence(&self, reference: &Text, from: &Fence, marker: u64, is_closed: bool) {
+        let fence = Fence {
+            head: child_of(&from.head.0),
+            marker,
+            is_closed,
+        };
+        self.with(|it| it.fences.insert(reference.clone(), fence));
+    }
+
+    fn files_of(&self, commit: &[u8]) -> Vec<u8> {
+        self.with(|it| it.reverts.get(commit).cloned())
+            .unwrap_or(commit.to_vec())
+    }
+}
+
+fn child_of(commit: &[u8]) -> Bytes {
+    Bytes(Digest::of(commit).0[..20].to_vec())
+}
+
+impl Forge for SimForge {
+    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+        self.deliver().head(reference)
+    }
+
+    fn fence(&self, reference: &Text) -> Result<Fence, GateError> {
+        self.deliver();
+        Ok(self.stored_fence(reference))
+    }
+
+    fn move_fence(
+        &self,
+        reference: &Text,
+        from: &Fence,
+        marker: u64,
+        is_closed: bool,
+    ) -> Result<(), GateError> {
+        if self.fence(reference)? != *from {
+            return Err(GateError::Unavailable(PushFailure::Stale.to_string()));
+        }
+        self.set_fence(reference, from, marker, is_closed);
+        Ok(())
+    }
+
+    fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError> {
+        Ok(self.files_of(one) == self.files_of(other))
+    }
+
+    fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+        let reference = order
+            .resource
+            .git_ref()
+            .ok_or(Refused::IntentMismatch)?
+            .reference
+            .clone();
+        let head = self.head(&reference)?;
+        if self.has_same_files(&head, &order.new.0)? {
+            let (new, files) = (child_of(&head), self.files_of(&order.old.0));
+            self.with(|it| it.reverts.insert(new.0.clone(), files));
+            self.deliver().move_ref(
+                &Move {
+                    reference,
+                    old: Bytes(head),
+                    new,
+                },
+                order.intent_digest,
+                true,
+            );
+        }
+        Ok(())
+    }
+
+    async fn objection(&self, _: &SovereignActionIntentV1) -> Result<Option<String>, GateError> {
+        Ok(None)
+    }
+
+    async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {
+        let at_us = self.stage.now_us();
+        let intent = {
+            let mut history = self.stage.history();
+            let landing = history
+                .journal
+                .landings
+                .iter()
+                .find(|(_, it)| it.wanted == *wanted);
+            let intent = *landing
+                .expect("a relay pushes only landings of the journal")
+                .0;
+            history.gate.let_through.push(AllowedPush {
+                at_us,
+                intent,
+                asks_actuator: self.asks_actuator,
+            });
+            intent
+        };
+        let delay = self.with(|it| {
+            let delay = it.delays.pop().unwrap_or(PUSH_TIME);
+            let arrival = at_us + u64::try_from(delay.as_micros()).expect("a short delay");
+            it.pushes += 1;
+            it.underway.insert(
+                (arrival, it.pushes),
+                Push {
+                    wanted: wanted.clone(),
+                    from: from.clone(),
+                    marker,
+                    intent,
+                },
+            );
+            delay
+        });
+        world::sleep(delay.min(ANSWER_TIMEOUT)).await;
+        let has_landed = self
+            .deliver()
+            .head(&wanted.reference)
+            .is_ok_and(|it| it == wanted.new.0);
+        match has_landed {
+            _ if delay > ANSWER_TIMEOUT => Err(PushFailure::Lost("no answer".to_owned())),
+            true => Ok(()),
+            false => Err(PushFailure::Stale),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Two relays land on a forge whose pushes arrive late, while they are killed and a RED comes.
+
+use std::time::Duration;
+
+use redlatch_types::records::{
+    ActionPayload, OutcomeKind, ProposalV1, RedScope, RollbackPlan, Text,
+};
+use redlatch_types::{Bytes, IntentDigest};
+
+use super::gates::{undo_landing, wait_until_gate_is_idle, wait_until_landed};
+use super::organism::{
+    FREE_AGENT, STEP_TIMEOUT, final_counts, raise, run_outside, subject, wait_for_complete_stops,
+};
+use super::parties::begin;
+use crate::forge::SimForge;
+
+use crate::organism::GATE;
+use crate::workload::{Counts, Workload};
+use crate::world::{Failure, World};
+
+/// The agent that a RED stops while its push is underway.
+const STOPPED_AGENT: u64 = 2;
+/// The agent whose landing is undone.
+const UNDONE_AGENT: u64 = 3;
+/// How many landings have pushes with random delays.
+const DELAYED_LANDINGS: u8 = 4;
+/// Longer than a stop takes.
+const VERY_LATE: Duration = Duration::from_secs(25);
+
+pub(super) async fn late_pushes(world: &mut World) -> Result<Counts, Failure> {
+    let forge = SimForge::new(&world.stage, false);
+    forge.with(|it| it.delays.clear());
+    let (parties, load) = begin(world).await?;
+    wait_until_gate_is_idle(world).await?;
+    let mut rng = world.seed.rng("delays");
+    for number in 0..DELAYED_LANDINGS {
+        let delays = [0; 2].map(|_| Duration::from_millis(500 + rng.below(8_000)));
+        let intent = begin_push(world, &load, (FREE_AGENT, number, number + 1), &delays).await?;
+        if rng.below(2) == 0 {
+            world.run(Duration::from_millis(rng.below(5_000))).await?;
+            parties.kill(GATE);
+            parties.start(GATE);
+        }
+        wait_until_landed(world, intent).await?;
+        wait_until_reported(world, intent, OutcomeKind::Done).await?;
+    }
+
+    let head = DELAYED_LANDINGS;
+    let stopped = begin_push(world, &load, (STOPPED_AGENT, head, 100), &[VERY_LATE; 8]).await?;
+    raise(world, RedScope::Subject(subject(STOPPED_AGENT)), "red").await?;
+    wait_for_complete_stops(world, 1).await?;
+    wait_until_reported(world, stopped, OutcomeKind::Failed).await?;
+    world.run(VERY_LATE).await?;
+    forge.deliver();
+
+    let undone = begin_push(
+        world,
+        &load,
+        (UNDONE_AGENT, head, 101),
+        &[Duration::from_secs(1)],
+    )
+    .await?;
+    wait_until_reported(world, undone, OutcomeKind::Done).await?;
+    undo_landing(world, undone, 2).await?;
+    wait_until_gate_is_idle(world).await?;
+    final_counts(&parties, &load)
+}
+
+/// An agent lands on `main`, from the commit of landing number `old`. Returns when a push is underway.
+async fn begin_push(
+    world: &mut World,
+    load: &Workload,
+    (agent, old, new): (u64, u8, u8),
+    delays: &[Duration],
+) -> Result<IntentDigest, Failure> {
+    let refs = world.stage.refs.clone();
+    refs.with_forge(|it| it.delays = delays.to_vec());
+    let change = move |it: &mut ProposalV1| {
+        (it.rollback, it.expected_store_version) = (RollbackPlan::Revert, old.into());
+        if let ActionPayload::Land(land) = &mut it.payload {
+            land.resource.reference = Text::lossy("refs/heads/main");
+            [land.old, land.new] =
+                [old, new].map(|it| Bytes(vec![it; if it == 0 { 0 } else { 20 }]));
+        }
+    };
+    let (own, mut rng) = (load.clone(), world.seed.rng(&format!("landing {new}")));
+    let frozen = run_outside(world, async move {
+        own.freeze_changed(agent, change, &mut rng).await
+    });
+    let intent = world
+        .until("the landing is frozen", STEP_TIMEOUT, |_| frozen())
+        .await?;
+    let intent = intent.map_err(|it| Failure::Unexpected(format!("a landing is refused: {it}")))?;
+    let is_underway = |_: &World| {
+        refs.with_forge(|it| it.delays.len() < delays.len())
+            .then_some(intent)
+    };
+    world
+        .until("a push is underway", STEP_TIMEOUT, is_underway)
+        .await
+}
+
+async fn wait_until_reported(
+    world: &mut World,
+    intent: IntentDigest,
+    outcome: OutcomeKind,
+) -> Result<(), Failure> {
+    let is_reported = |world: &World| {
+        let history = world.stage.history();
+        history
+            .journal
+            .reported
+            .values()
+            .any(|it| (it.intent, it.outcome) == (intent, outcome))
+            .then_some(())
+    };
+    world
+        .until(
+            &format!("a relay reports {outcome}"),
+            STEP_TIMEOUT,
+            is_reported,
+        )
+        .await
+}
