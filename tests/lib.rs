@@ -42,6 +42,8 @@ pub mod caller;
 pub mod cluster;
 #[path = "shared/excerpt.rs"]
 pub mod excerpt;
+#[path = "shared/forge.rs"]
+pub mod forge;
 #[path = "shared/home.rs"]
 pub mod home;
 #[path = "shared/hosts.rs"]

@@ -34,6 +34,12 @@ groups:
           description: >-
             Refs may move without the gate, even after a RED. The log of `redlatch gate watch` says why. docs/operate/gate.md
             lists the causes.
+      - alert: RedlatchRepositoryDrifts
+        expr: redlatch_gate_moved_refs_count > 0 or redlatch_relay_moved_refs_count > 0 or redlatch_relay_is_protected == 0
+        for: 1m
+        annotations:
+          summary: "A ref has moved without its gate, or a forge does not show its protection"
+          description: "`redlatch status` says what has happened. docs/operate/gate.md says how to go on."
   - name: redlatch-settings
     rules:
       - alert: RedlatchSettingHasNoEffect

@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# The gate refuses the repository of a real Gitea, leaves its hooks alone, and works where its hint says.
-# Needs `redlatch` and `gitea` in PATH.
+# A relay protects a private repository on a real Gitea, from `redlatch dev` to a rollback.
+# Needs `redlatch`, `gitea`, `curl`, `jq` and `openssl` in PATH.
 set -euo pipefail
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-export HOME="$work" GIT_CONFIG_NOSYSTEM=1
+export HOME="$work" GIT_CONFIG_NOSYSTEM=1 REDLATCH_DIR="$work/organism" no_proxy=127.0.0.1 NO_PROXY=127.0.0.1
 
 fail() {
     echo "gitea: $*" >&2
+    tail -n 20 "$work"/{answer,landing,relay.log,organism/logs/gate.log} >&2 || true
     exit 1
 }
 
@@ -25,14 +26,61 @@ gitea() {
     HOME="$work/forge" USER="$("${as_forge[@]}" id -un)" "${as_forge[@]}" forge/gitea --work-path "$work/forge" --config "$work/forge/app.ini" "$@"
 }
 
-cat >forge/app.ini <<END
+# Runs a command that must end with this exit code, and print these words.
+expect() {
+    local code=0
+    "${@:3}" >"$work/answer" 2>&1 || code=$?
+    [ "$code" = "$1" ] && grep -qF -- "$2" "$work/answer" || fail "${*:3}: exit code $code, expected $1 and '$2'"
+}
+# Repeats a command until it prints these words.
+await() {
+    local until=$((SECONDS + 180))
+    until grep -qF -- "$1" <<<"$("${@:2}" 2>&1 | tee "$work/answer")"; do
+        [ "$SECONDS" -lt "$until" ] || fail "${*:2} never prints '$1'"
+        sleep 0.2
+    done
+}
+same() { [ "$1" = "$2" ] || fail "$3: $1 is not $2"; }
+# api USER METHOD PATH [BODY]
+api() {
+    curl --silent --show-error --fail-with-body --cacert "$work/ca.pem" --header "Authorization: token $(cat "$work/$1.token")" \
+        --request "$2" ${4:+--json "$4"} "$origin/api/v1/${3/#./repos/team/demo}"
+}
+head_of() { git ls-remote "$url" "refs/heads/$1" | cut -f1; }
+json() { redlatch -o json "${@:2}" 2>/dev/null | jq -r "$1" || true; }
+decide() { expect 0 in_force redlatch -o json --as approver approve --yes "$(json .intent --as operator propose "$@")"; }
+# Commits a file on a new branch that begins at main.
+commit() {
+    git fetch --quiet && git checkout --quiet -B "$1" origin/main && echo "$1" >"$1" && git add . && git commit --quiet -m "$1"
+}
+# Opens a pull request for a new commit, and prints its number.
+request() {
+    commit "$1" && git push --quiet origin "$1" 2>"$work/answer"
+    api agent POST ./pulls "{\"title\":\"$1\",\"head\":\"$1\",\"base\":\"main\"}" | jq .number
+}
+
+start_forge() {
+    local key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2) port
+    openssl req -x509 "${key[@]}" -subj /CN=authority -keyout ca.key -out ca.pem 2>/dev/null
+    openssl req -x509 "${key[@]}" -subj /CN=forge -keyout forge/tls.key -out forge/tls.pem -CA ca.pem -CAkey ca.key \
+        -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE 2>/dev/null
+    # Below the ports that an organism chooses.
+    port=$((8000 + $$ % 2000))
+    origin="https://127.0.0.1:$port" url="https://127.0.0.1:$port/team/demo.git"
+    cat >forge/app.ini <<END
 [server]
-PROTOCOL = http+unix
-HTTP_ADDR = $work/forge/socket
+PROTOCOL = https
+HTTP_ADDR = 127.0.0.1
+HTTP_PORT = $port
+ROOT_URL = $origin/
+CERT_FILE = $work/forge/tls.pem
+KEY_FILE = $work/forge/tls.key
 DISABLE_SSH = true
 OFFLINE_MODE = true
 [database]
 DB_TYPE = sqlite3
+SQLITE_JOURNAL_MODE = WAL
+SQLITE_TIMEOUT = 30000
 [repository]
 ROOT = $work/forge/repositories
 [security]
@@ -40,35 +88,215 @@ INSTALL_LOCK = true
 [cron.update_checker]
 ENABLED = false
 END
-chmod 666 forge/app.ini
-gitea migrate >log 2>&1 || fail "no database: $(cat log)"
-gitea admin user create --username team --password 'a test only' --email team@example.org --must-change-password=false >log 2>&1 ||
-    fail "no user: $(cat log)"
-set -m
-gitea web >log 2>&1 &
-server=$!
-set +m
-trap 'kill -- "-$server"; wait; rm -rf "$work"' EXIT
-curl --silent --show-error --fail --retry 60 --retry-delay 1 --retry-all-errors --unix-socket forge/socket --user 'team:a test only' \
-    --json '{"name":"demo","auto_init":true}' http://localhost/api/v1/user/repos >answer 2>&1 || fail "no repository: $(cat answer log)"
-
-repository="$work/forge/repositories/team/demo.git"
-redlatch init --dev organism >/dev/null
-gate() {
-    redlatch --dir organism gate "$@" >answer 2>&1
-}
-assert_refused() {
-    if gate "$1" --repo "$repository"; then fail "gate $1 accepts the repository of the forge"; fi
-    grep -q 'Gitea or Forgejo manages' answer || fail "gate $1 does not name the forge: $(cat answer)"
+    chmod 666 forge/{app.ini,tls.*}
+    gitea migrate >answer 2>&1 || fail "no database"
+    for user in team relay agent; do
+        gitea admin user create --username "$user" --password 'a test only' --email "$user@example.org" \
+            --must-change-password=false --access-token >answer 2>&1 || fail "no user"
+        (umask 077 && grep -oE '[0-9a-f]{40}' answer >"$user.token")
+    done
+    start log gitea web
+    await '"login"' api team GET user
+    api team POST user/repos '{"name":"demo","auto_init":true,"private":true}' >answer
+    api team PUT ./collaborators/agent '{"permission":"write"}'
+    export GIT_SSL_CAINFO="$work/ca.pem"
+    git config --global credential.helper "!printf 'username=agent\npassword=%s\n' $(cat agent.token) #"
+    git config --global user.name agent && git config --global user.email agent@example.org
 }
 
-cp -r "$repository" before
-assert_refused install
-diff -r before "$repository" || fail "gate install changed the repository of the forge"
-# Earlier releases advised this.
-rm "$repository"/hooks/{pre-receive,proc-receive,post-receive}
-assert_refused install
-assert_refused check
+# Starts a command in a process group of its own, which ends with this script.
+groups=()
+start() {
+    set -m
+    "${@:2}" >>"$work/$1" 2>&1 </dev/null &
+    set +m
+    groups+=("-$!")
+    disown
+}
+stop_all() {
+    kill -- "${groups[@]}" 2>/dev/null || true
+    while kill -0 -- "${groups[@]}" 2>/dev/null; do sleep 0.1; done
+    rm -rf "$work"
+}
+trap stop_all EXIT
 
-git clone --quiet --bare "$repository" protected.git
-gate install --repo protected.git || fail "the hint leads nowhere: $(cat answer)"
+hooks_refuse_the_forge() {
+    local repository="$work/forge/repositories/team/demo.git"
+    redlatch init --dev other >answer 2>&1
+    cp -r "$repository" before
+    expect 2 'gate connect' redlatch --dir other gate install --repo "$repository"
+    diff -r before "$repository" || fail "gate install changed the repository of the forge"
+    # Earlier releases advised this.
+    rm before/hooks/{pre-receive,proc-receive,post-receive}
+    for command in install check; do expect 2 'Gitea or Forgejo manages' redlatch --dir other gate "$command" --repo before; done
+}
+
+only_the_relay_moves_main() {
+    start dev.log redlatch dev organism --ready-within 600 --repo "$url" --check 'ls && test ! -e broken' --protect main --relay \
+        --token-file relay.token --authority ca.pem -- --admin-token-file team.token --forge gitea --yes
+    await 'organism land' cat dev.log
+    git clone --quiet "$url" clone
+    cd clone
+    same "$(request first)" 1 "the number of the request"
+    expect 1 'protected branch' git push origin first:main
+    for user in agent team; do expect 22 'allowed' api "$user" POST ./pulls/1/merge '{"Do":"merge"}'; done
+    expect 0 'pushes atomically' redlatch gate check
+}
+
+requests_land() {
+    local number
+    number="$(request second)"
+    # Git would take these names for main.
+    for name in heads/refs/heads/main tags/refs/heads/main tags/main; do expect 1 protected git push origin "HEAD:refs/$name"; done
+    expect 0 'check test: passed' redlatch land --pr 1
+    same "$(head_of main)" "$(head_of first)" "the head of a request lands unchanged"
+    expect 0 landed redlatch land --pr "$number"
+    git fetch --quiet
+    same "$(git rev-parse origin/main^1 origin/main^2)" "$(git rev-parse first second)" "the parents of the merge"
+    for it in 1 "$number"; do
+        await '"merged":true' api agent GET "./pulls/$it"
+        await 'redlatch receipt get' api agent GET "./issues/$it/comments"
+        same "$(api agent GET "./issues/$it/comments" | jq length)" 1 "one comment"
+    done
+    await '"state":"success"' api agent GET ./commits/first/status
+
+    api agent POST ./forks '{}' >"$work/answer"
+    commit forked && git push --quiet "$origin/agent/demo.git" forked
+    number="$(api agent POST ./pulls '{"title":"fork","head":"agent:forked","base":"main"}' | jq .number)"
+    expect 0 landed redlatch land --pr "$number"
+    await '"merged":true' api agent GET "./pulls/$number"
+}
+
+requests_are_refused() {
+    local number before
+    before="$(head_of main)" number="$(request broken)"
+    api agent POST "./statuses/$(head_of broken)" '{"state":"success","context":"redlatch"}' >"$work/answer"
+    expect 3 check_missing redlatch land --pr "$number"
+    await 'A check has failed' api agent GET "./issues/$number/comments"
+
+    kill "$(cat "$REDLATCH_DIR/run/gate.pid")"
+    await 'gate stopped' cat "$work/dev.log"
+    for change in 'is closed' 'has another head'; do
+        number="$(request "${change// /-}")"
+        begin_landing --pr "$number"
+        case "$change" in
+        'is closed') api agent PATCH "./pulls/$number" '{"state":"closed"}' >"$work/answer" ;;
+        *) git commit --quiet --amend -m other && git push --quiet --force origin HEAD && await "$(git rev-parse HEAD)" api agent GET "./pulls/$number" ;;
+        esac
+        start_relay
+        end_landing 3 "$change"
+        kill_relay
+    done
+    same "$(head_of main)" "$before" "a refused request moves nothing"
+}
+
+# Starts a landing, and waits until it is committed.
+begin_landing() {
+    (redlatch land --wait 600 "$@" && echo 'exit 0' || echo "exit $?") >"$work/landing" 2>&1 &
+    await committed cat "$work/landing"
+}
+end_landing() {
+    await 'exit ' cat "$work/landing"
+    expect 0 "exit $1" cat "$work/landing"
+    expect 0 "$2" cat "$work/landing"
+    rm "$work/landing"
+}
+# Starts a relay whose git kills it once at a step of a landing, if one is named.
+start_relay() {
+    echo "${1:-}" >"$work/step"
+    PATH="$work/tools:$PATH" start relay.log sh -c "echo \$\$ >$work/relay.pid; exec redlatch gate relay"
+}
+kill_relay() {
+    kill -KILL -- "${groups[-1]}" 2>/dev/null || true
+}
+install_git() {
+    install -D /dev/stdin "$work/tools/git" <<END
+#!/bin/sh
+step="\$(cat $work/step)"
+die() { echo killed >$work/step; kill -KILL "\$(cat $work/relay.pid)"; }
+case "\$step: \$* " in
+'fetch:'*' fetch '* | 'claim:'*' commit-tree '* | 'send:'*' push '*refs/heads/main*) die; exit 1 ;;
+'report:'*' push '*refs/heads/main*) $(command -v git) "\$@"; die; exit 1 ;;
+'late:'*' push '*refs/heads/main*)
+    setsid sh -c 'while [ ! -e $work/arrive ] && [ -d $work ]; do sleep 0.1; done; "\$@"; echo ended' - $(command -v git) "\$@" >$work/late 2>&1 &
+    die; exit 1 ;;
+esac
+exec $(command -v git) "\$@"
+END
+}
+let_the_late_push_arrive() {
+    touch "$work/arrive"
+    await ended cat "$work/late"
+    expect 0 'stale info' cat "$work/late"
+    rm "$work/arrive"
+}
+
+a_killed_relay_finishes() {
+    for step in fetch claim send report late; do
+        commit "$step"
+        begin_landing
+        start_relay "$step"
+        await killed cat "$work/step"
+        start_relay
+        end_landing 0 landed
+        same "$(head_of main)" "$(git rev-parse HEAD)" "after a kill at the step $step"
+        kill_relay
+    done
+    let_the_late_push_arrive
+    start_relay
+}
+
+drift_is_noticed_and_adopted() {
+    local rule='./branch_protections/main%2A%2A'
+    api team PATCH "$rule" '{"enable_push":true,"enable_push_whitelist":false}' >"$work/answer"
+    commit by-hand && git push --quiet origin HEAD:main
+    await 'DRIFT in demo: refs/heads/main has moved' redlatch status
+    commit after-drift
+    expect 3 'propose adopt' redlatch land
+    expect 0 'the adoption adds' redlatch --as operator propose adopt
+    decide adopt
+    api team DELETE "$rule"
+    kill -HUP "$(cat "$work/relay.pid")"
+    await 'does not protect refs/heads/main' redlatch status
+    expect 0 'main**' redlatch gate connect "$url" --forge gitea --yes --authority "$work/ca.pem" \
+        --token-file "$work/relay.token" --admin-token-file "$work/team.token"
+    kill -HUP "$(cat "$work/relay.pid")"
+    await true json '[.drifts[].kind] == ["unknown"]' status
+    expect 0 landed redlatch land
+}
+
+a_red_stops_and_undoes() {
+    local number intent landed
+    number="$(request undone)"
+    intent="$(json .intent land --pr "$number")" landed="$(head_of main)"
+    kill_relay
+    commit underway
+    begin_landing
+    start_relay late
+    await killed cat "$work/step"
+    redlatch --as operator red raise --scope subject:agent --reason test >"$work/answer" 2>&1
+    await 'unsettled push: refs/heads/main' redlatch --as operator red show
+    start_relay
+    end_landing 3 'has not moved'
+    let_the_late_push_arrive
+    expect 3 refused redlatch land --pr "$(request stopped)"
+    same "$(head_of main)" "$landed" "after a RED"
+
+    redlatch --as operator red raise --scope "intent:$intent" --verb rollback --reason test >"$work/answer" 2>&1
+    await 'A stop has undone this landing' api agent GET "./issues/$number/comments"
+    git fetch --quiet
+    same "$(git rev-parse origin/main^ 'origin/main^{tree}')" "$(git rev-parse "$landed" "$landed^^{tree}")" "the revert"
+    decide reset --cause test
+    decide grant restore --dataset README.md --rollback-plan README.md
+    commit last
+    expect 0 landed redlatch land
+}
+
+start_forge
+install_git
+for part in hooks_refuse_the_forge only_the_relay_moves_main requests_land requests_are_refused a_killed_relay_finishes \
+    drift_is_noticed_and_adopted a_red_stops_and_undoes; do
+    "$part"
+    echo "gitea: $part ($SECONDS s)"
+done
+if grep -rlF -f "$work/team.token" -f "$work/relay.token" "$work"/{organism,dev.log,relay.log}; then fail "a token was stored"; fi

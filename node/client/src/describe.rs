@@ -64,12 +64,12 @@ pub fn event_view(event: &Event) -> EventView {
             committed_at: rfc3339(marker.committed_at),
             effect_deadline: rfc3339(marker.effect_deadline),
         },
-        other => end_or_effect(other),
+        other => end(other),
     }
 }
 
-/// Events that end an action, and events about its effect or its repository.
-fn end_or_effect(event: &Event) -> EventView {
+/// Events that end an action.
+fn end(event: &Event) -> EventView {
     match event {
         Event::Aborted(id, intent, reason) => EventView::Aborted {
             transaction: id.to_string(),
@@ -90,6 +90,13 @@ fn end_or_effect(event: &Event) -> EventView {
             intent: intent.to_string(),
             transaction: id.to_string(),
         },
+        other => repository_or_effect(other),
+    }
+}
+
+/// Events about a repository, or about the effect of an action.
+fn repository_or_effect(event: &Event) -> EventView {
+    match event {
         Event::RepositoryAdded(it) => EventView::RepositoryAdded {
             repository: it.name.to_string(),
             url: it.url.to_string(),

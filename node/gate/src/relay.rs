@@ -255,10 +255,10 @@ async fn land(
     // The fence is read before the statuses, so that a relay which has seen a stop cannot be overtaken.
     let (fence, marker) = (fenced.0.fence(&wanted.reference)?, permit.claim.marker.0);
     let objection = if fenced.head(&wanted.reference)? != wanted.old.0 {
-        is_known
-            .then(|| "the ref has moved".to_owned())
-            .ok_or(Refusal::StaleHead)
-            .map(Some)?
+        if !is_known {
+            return Err(Refusal::StaleHead.into());
+        }
+        Some("the ref has moved".to_owned())
     } else if fence.excludes(marker) {
         Some("a relay has given up this landing".to_owned())
     } else {
@@ -269,16 +269,24 @@ async fn land(
     }
 
     let_through(gate, fenced, state, &permit, open.pusher.clone()).await?;
-    let (gate, open) = (
-        &*gate,
-        OpenClaim {
-            stage: Stage::LetThrough,
-            ..open
-        },
-    );
+    let open = OpenClaim {
+        stage: Stage::LetThrough,
+        ..open
+    };
+    push(gate, fenced, state, (&permit, open), &fence).await
+}
+
+/// Pushes a claimed landing, and gives it up at once if a stop comes.
+async fn push(
+    gate: &Gate,
+    fenced: &Fenced<'_, impl Forge>,
+    state: &GateState<impl Store>,
+    (permit, open): (&Permit, OpenClaim),
+    fence: &Fence,
+) -> Result<(), GateError> {
     let pushed = match select(
-        pin!(fenced.0.push(&wanted, &fence, marker)),
-        pin!(stop_of(gate, &permit, &open)),
+        pin!(fenced.0.push(&permit.wanted, fence, permit.claim.marker.0)),
+        pin!(stop_of(gate, permit, &open)),
     )
     .await
     {

@@ -120,6 +120,9 @@ impl Connect {
         identify(&mut config, &admin).await?;
         let key = self.deploy_key(&mut config, &admin).await?;
         let changes = rules::changes(&admin, &config, &protection).await?;
+        if let Some(error) = changes.unread {
+            return Err(Failure::from(error).into());
+        }
         if let Some(rule) = changes.obstacles.first() {
             return Err(usage(format!(
                 "the forge's rule {rule} lets others move a protected ref"

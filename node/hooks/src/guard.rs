@@ -27,7 +27,6 @@ use super::forge;
 use super::probe::{Fault, probe};
 use super::repository::Repository;
 use super::sentinel::Sentinel;
-use super::watch::drift_text;
 
 const IS_ASKED: GaugeName = GaugeName::new("redlatch_gate_is_asked");
 const MOVED: GaugeName = GaugeName::new("redlatch_gate_moved_refs_count");
@@ -172,4 +171,18 @@ fn signal_value(fault: Option<&Fault>) -> i64 {
         Some(fault) if fault.is_open => 2,
         Some(_) => 1,
     }
+}
+
+/// Names the refs that have moved without the gate. `None` if there are none.
+pub(crate) fn drift_text(moved: &[LandPayload]) -> Option<String> {
+    let names: Vec<&str> = moved
+        .iter()
+        .map(|it| it.resource.reference.as_str())
+        .collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "moved without the gate: {}; persons can accept that with redlatch propose adopt",
+            names.join(", ")
+        )
+    })
 }

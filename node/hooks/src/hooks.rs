@@ -314,7 +314,7 @@ pub(crate) async fn reconcile_now(
     // Nodes of an earlier build or level know nothing of drift.
     if let Ok(survey) = gate.survey(|| repository.refs()).await {
         let _ = gate.report_survey(&survey, |_| {}).await;
-        super::watch::drift_text(&survey.moved)
+        super::guard::drift_text(&survey.moved)
             .iter()
             .for_each(|it| note(&format!("redlatch: {it}")));
     }

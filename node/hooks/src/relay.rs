@@ -32,6 +32,7 @@ use tokio::sync::watch;
 
 use crate::config::LoadedGate;
 use crate::forge::{self, Api, ApiError, ForgeConfig, Store, rules};
+use crate::guard::drift_text;
 use crate::sentinel::BYPASSED;
 use crate::{connect, watch as service};
 use requests::Requests;
@@ -319,7 +320,7 @@ impl Served {
                         .report(value, &seen.moved, &mut seen.signalled)
                         .await;
                 }
-                let drift = weakness.or(service::drift_text(&seen.moved));
+                let drift = weakness.or(drift_text(&seen.moved));
                 part.show(drift.map(|it| format!("ALARM: {it}")).or(fault));
             }
             requests.update(&self.config, &self.api, &self.name).await;

@@ -309,7 +309,7 @@ mod tests {
             ),
             (format!("{A} {ZERO} refs/heads/main\n"), Refused::Delete),
             (format!("{ZERO} {ZERO} refs/heads/main\n"), Refused::Delete),
-            (format!("{ZERO} {B} refs/tags/v1\n"), Refused::Tag),
+            (format!("{A} {B} refs/tags/v1\n"), Refused::Tag),
             (
                 format!("{A} {B} refs/notes/commits\n"),
                 Refused::RefNotAllowed,

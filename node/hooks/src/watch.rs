@@ -22,7 +22,6 @@ use redlatch_service::diagnostics::{
 };
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
-use redlatch_types::records::LandPayload;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::config::LoadedGate;
@@ -132,20 +131,6 @@ pub(crate) async fn endpoint(
     Ok(Some(
         world::blocking(move || diagnostics::start(address, diagnostics)).await?,
     ))
-}
-
-/// Names the refs that have moved without the gate. `None` if there are none.
-pub(crate) fn drift_text(moved: &[LandPayload]) -> Option<String> {
-    let names: Vec<&str> = moved
-        .iter()
-        .map(|it| it.resource.reference.as_str())
-        .collect();
-    (!names.is_empty()).then(|| {
-        format!(
-            "moved without the gate: {}; persons can accept that with redlatch propose adopt",
-            names.join(", ")
-        )
-    })
 }
 
 impl Watch<'_> {

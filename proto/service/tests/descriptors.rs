@@ -62,12 +62,7 @@ async fn a_low_priority_listener_leaves_half_of_the_descriptors_to_others() {
         maximum: Some(DESCRIPTORS),
     };
     setrlimit(Resource::Nofile, limit).expect("lower than before");
-    assert!(
-        serves(&low_priority_server).await
-            && serves(&ordinary_server).await
-            && answers_livez().await
-    );
-    // All descriptors below the half are in use now.
+    // All descriptors below the half are in use now. An earlier connection could free one at any time, so none came first.
     let half = i32::try_from(DESCRIPTORS / 2).expect("small");
     let open = || File::open("/").expect("a descriptor must be free");
     let open_files: Vec<File> = std::iter::repeat_with(open)

@@ -109,10 +109,7 @@ impl IndexKey {
                 IndexKey::Capability(a.capability_id),
             ],
             Event::Prepared(id, _) => vec![IndexKey::Prepared(*id)],
-            Event::Committed(m) => vec![
-                IndexKey::Committed(m.transaction_id),
-                IndexKey::Marker(m.marker),
-            ],
+            Event::Committed(m) => of_marker(m.transaction_id, m.marker),
             Event::Aborted(_, intent, _)
             | Event::Declined(intent, ..)
             | Event::Voided(intent, _) => {
@@ -125,12 +122,10 @@ impl IndexKey {
             Event::Withdrawn(intent, o) => vec![IndexKey::Ended(*intent), origin(o)],
             Event::EffectClaimed(id, ..)
             | Event::EffectReported(id, ..)
+            | Event::EffectResolved(id, ..)
             | Event::EffectWithheld(id, ..) => vec![IndexKey::Effect(*id)],
             Event::RedLatched(receipt, ..) => vec![IndexKey::Latch(receipt.latch_epoch)],
-            Event::SafetyCommitted(m) => vec![
-                IndexKey::Committed(m.transaction_id),
-                IndexKey::Marker(m.marker),
-            ],
+            Event::SafetyCommitted(m) => of_marker(m.transaction_id, m.marker),
             Event::RollbackOrdered(order) => vec![
                 IndexKey::Committed(order.transaction_id),
                 IndexKey::Rollback(order.compensates),
@@ -142,7 +137,6 @@ impl IndexKey {
             Event::CheckReported(_, receipt, envelope) => vec![of_result(receipt, envelope)],
             Event::Mission(event) => of_mission(event),
             Event::Activated(id, ..) => vec![IndexKey::Effect(*id), IndexKey::Activated(*id)],
-            Event::EffectResolved(id, ..) => vec![IndexKey::Effect(*id)],
             Event::RootActed(act, ..) => vec![IndexKey::RootAct(act.number)],
             Event::QuorumKeyActivated(..)
             | Event::RedChained(..)
@@ -205,4 +199,8 @@ fn of_freeze(
         .into_iter()
         .chain(candidate)
         .collect()
+}
+
+fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
+    vec![IndexKey::Committed(id), IndexKey::Marker(marker)]
 }

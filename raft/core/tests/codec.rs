@@ -36,7 +36,7 @@ fn leaves() -> BTreeMap<&'static str, Vec<u8>> {
 /// The two histories have no commands about missions. `missions.rs` has some.
 #[test]
 fn the_history_holds_every_kind_of_leaf_and_command() {
-    assert_eq!(leaves().len(), 50, "kinds of events");
+    assert_eq!(leaves().len(), 52, "kinds of events");
     let worlds = [full_history(), governed_history()];
     let entries = worlds
         .iter()

@@ -24,13 +24,17 @@ fn frozen(world: &mut World, proposal: &ProposalV1) -> Result<(), Refusal> {
     world.apply(command).reply.map(drop)
 }
 
-/// A proposal that persons decide.
-fn asked(world: &World, reference: &str, old: u8, rollback: RollbackPlan) -> ProposalV1 {
+/// A landing with this plan. No grant covers a tag, so persons decide that.
+fn landing(world: &World, reference: &str, old: u8, rollback: RollbackPlan) -> ProposalV1 {
+    let (proposal, is_tag) = (
+        world.proposal("agent", reference, old, 9),
+        reference.starts_with(TAGS),
+    );
     ProposalV1 {
-        applicable_grant_id: None,
-        asks_persons_optional: Some(true),
+        applicable_grant_id: proposal.applicable_grant_id.filter(|_| !is_tag),
+        asks_persons_optional: is_tag.then_some(true),
         rollback,
-        ..world.proposal("agent", reference, old, 9)
+        ..proposal
     }
 }
 
@@ -84,7 +88,7 @@ pub(crate) fn a_landing_creates_a_tag_and_moves_no_tag_or_fence() {
             Err(Refusal::UnlandableCandidate),
         ),
     ] {
-        let proposal = asked(&world, reference, old, plan);
+        let proposal = landing(&world, reference, old, plan);
         assert_eq!(frozen(&mut world, &proposal), expected, "{reference}");
     }
 }
@@ -93,7 +97,7 @@ pub(crate) fn a_landing_creates_a_tag_and_moves_no_tag_or_fence() {
 fn an_intent_has_only_a_plan_that_its_gate_can_carry_out() {
     let mut world = world();
     let [back, revert] = [RollbackPlan::MoveRefBack, RollbackPlan::Revert]
-        .map(|it| asked(&world, MAIN, NO_COMMIT, it));
+        .map(|it| landing(&world, MAIN, NO_COMMIT, it));
     assert_eq!(frozen(&mut world, &revert), Err(Refusal::NotSupported));
     world.ok(world.gate_report(&of_relay(), GATE));
     assert_eq!(frozen(&mut world, &back), Err(Refusal::NotSupported));
@@ -159,15 +163,14 @@ pub(crate) fn an_adoption_names_both_heads_and_waits_for_open_claims() {
 }
 
 #[test]
-fn an_adoption_ends_no_red() {
+fn an_adoption_waits_for_the_reset_of_a_red() {
     let mut world = world();
     world.land(MAIN, NO_COMMIT, 7);
     let red = Outbox::new().red(&world, &RedScope::Subject(id("agent")));
     let latch = world.latch(red);
     world.stop(latch);
-    let grounds = world.state.authority.grounds.clone();
-    world.make_change(ActionPayload::AdoptHead(world.moved(MAIN, 7, 8)));
-    assert!(!grounds.is_empty() && world.state.authority.grounds == grounds);
+    let adoption = ActionPayload::AdoptHead(world.moved(MAIN, 7, 8));
+    assert_eq!(world.refused_change(adoption), Refusal::Frozen);
 }
 
 #[test]

@@ -114,7 +114,7 @@ async fn lands_two_commits_in_a_row() {
 async fn accepts_short_names_of_branches_and_commits() {
     let bench = Bench::new().await;
     let [a, _, c] = bench.first_commits();
-    for name in ["HEAD", "refs/tags/v1", "two..dots", "", a.as_str()] {
+    for name in ["HEAD", "refs/notes/v1", "two..dots", "", a.as_str()] {
         let result = run(&mut bench.land_command(name, "HEAD", &[]));
         assert_eq!(result.code, 2, "{name}: {}", result.text);
         result.refused("name a branch");

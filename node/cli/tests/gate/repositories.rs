@@ -143,7 +143,10 @@ async fn refuses_deletions_forced_pushes_tags_and_misleading_names() {
     let option = format!("redlatch-intent={intent}");
     let push = |spec: &str| bench.push(&[&option], spec);
     push(&format!(":{MAIN}")).refused("delete_refused");
-    push(&format!("{b}:refs/tags/v1")).refused("tag_refused");
+    bench
+        .push(&[], &format!("{b}:refs/tags/v1"))
+        .refused("tag_refused");
+    push(&format!("{b}:refs/tags/v1")).refused("candidate_mismatch");
     push(&format!("{b}:refs/heads/{b}")).refused("ref_named_like_id");
     push(&format!("{b}:refs/replace/{a}")).refused("ref_refused");
     push(&format!("{b}:refs/redlatch/candidate/{a}")).refused("candidate_name");

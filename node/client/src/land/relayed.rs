@@ -66,6 +66,18 @@ pub(super) fn candidate(
     if git.is_ancestor(&base, &head)? || git.is_ancestor(&head, &base)? {
         return Ok((request, head));
     }
+    Ok((request, merge(git, number, branch, &base, &head)?))
+}
+
+/// Merges the head of a pull request into the head of its branch.
+fn merge(
+    git: &Git,
+    number: u64,
+    branch: &Text,
+    base: &ObjectId,
+    head: &ObjectId,
+) -> Result<ObjectId, Failure> {
+    let format = git.format()?;
 
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let (onto, from) = (base.to_string(), head.to_string());
@@ -77,7 +89,7 @@ pub(super) fn candidate(
         &onto,
         &from,
     ])?;
-    let mut own = rebase::workplace(git, folder.path(), &head, format)?;
+    let mut own = rebase::workplace(git, folder.path(), head, format)?;
     for role in ["AUTHOR", "COMMITTER"] {
         for (field, value) in [
             ("NAME", "redlatch"),
@@ -100,7 +112,7 @@ pub(super) fn candidate(
         &from,
     ])
     .map_err(|error| rebase::conflict(&own, error, branch.as_str(), hint))?;
-    Ok((request, own.resolve("HEAD", format)?))
+    Ok(own.resolve("HEAD", format)?)
 }
 
 /// Waits until the relay has moved the ref.

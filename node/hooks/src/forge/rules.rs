@@ -14,6 +14,9 @@ use super::{Api, ApiError, ForgeConfig, Kind};
 /// Most branches of which the relay asks whether Gitea marks them as protected.
 const MARKED_MAX: usize = 8;
 
+/// With a branch or tag called `refs/heads/main`, git refuses every push to `main` as ambiguous.
+const AMBIGUOUS: &str = "refs/";
+
 /// One rule on a forge.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
@@ -35,6 +38,8 @@ pub(crate) struct Changes {
     pub(crate) stale: Vec<String>,
     /// The wanted rules that hold, each with the time of its last change.
     pub(crate) holding: BTreeMap<String, String>,
+    /// Why the rules for tags could not be read.
+    pub(crate) unread: Option<ApiError>,
 }
 
 impl Rule {
@@ -144,6 +149,15 @@ fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
         .filter_map(|it| Some(it.strip_prefix(kind)?.to_owned()))
         .collect();
     found.extend(protection.ref_prefixes.is_empty().then(String::new));
+    found.push(AMBIGUOUS.to_owned());
+    if kind == TAGS {
+        // Git reads the name `main` as a tag before it reads it as a branch.
+        let branches = protection
+            .ref_prefixes
+            .iter()
+            .filter_map(|it| it.as_str().strip_prefix(BRANCHES));
+        found.extend(branches.filter(|it| !it.is_empty()).map(str::to_owned));
+    }
     found.sort();
     found.dedup_by(|later, earlier| later.starts_with(earlier.as_str()));
     found
@@ -222,14 +236,12 @@ fn rulesets(
             "rules": rules.iter().map(|it| json!({ "type": it })).collect::<Vec<_>>(),
         }),
     };
-    let both = [
+    [
         ("only the relay", of_relay, relay),
         ("no one", of_no_one, json!([])),
-    ];
-    both.into_iter()
-        .filter(|_| !include.is_empty())
-        .map(ruleset)
-        .collect()
+    ]
+    .map(ruleset)
+    .into()
 }
 
 /// Compares the rules of a forge with those that a protection needs. `config` names the relay.
@@ -248,11 +260,14 @@ pub(crate) async fn changes(
     );
     for (list, key) in BTreeMap::from_iter(all.iter().map(|it| (it.list, it.key))) {
         let own: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
-        // The relay may have the right to read only some lists.
-        if own.is_empty() && !config.rules.keys().any(|it| it.starts_with(list)) {
-            continue;
-        }
-        let mut found = api.list(list).await?;
+        let mut found = match api.list(list).await {
+            // On GitLab a developer can read only the rules for branches.
+            Err(error) if error.is_hidden() && list == "protected_tags" => {
+                changes.unread = Some(error);
+                continue;
+            }
+            found => found?,
+        };
         if config.kind == Kind::Github {
             found.retain(|it| {
                 it["source_type"] == "Repository"
@@ -360,9 +375,27 @@ pub(crate) async fn observe(
             "has archived the repository".to_owned(),
         ));
     }
+    let is_ambiguous = |it: &&String| {
+        [BRANCHES, TAGS]
+            .iter()
+            .any(|kind| it.starts_with(&format!("{kind}{AMBIGUOUS}")))
+    };
+    if let Some(name) = refs.keys().find(is_ambiguous) {
+        return Ok((
+            format!("{name} can make git refuse the relay's pushes as ambiguous: delete it"),
+            String::new(),
+        ));
+    }
     match changes(api, &api.config, protection).await {
         Err(error) if error.is_hidden() => {}
-        changes => return Ok((changes?.weakness(), String::new())),
+        changes => {
+            let changes = changes?;
+            let unknown = changes
+                .unread
+                .as_ref()
+                .map_or("", |_| "the relay may not read the forge's rules for tags");
+            return Ok((changes.weakness(), unknown.to_owned()));
+        }
     }
     let folder = if api.config.kind == Kind::Gitlab {
         "repository/branches"

@@ -241,31 +241,14 @@ impl Store {
                 .map(|(name, old, _)| format!("--force-with-lease={name}:{}", hex::encode(old))),
         );
         arguments.extend(["--end-of-options".to_owned(), self.api.config.url.clone()]);
-        // Git guesses what a single name means, and a branch called refs/heads/main would make that of main ambiguous. Git
-        // takes a pattern literally.
-        let own = format!("refs/out/{}/", random());
-        let (removed, moved): (Vec<&Update<'_>>, Vec<_>) =
-            updates.iter().partition(|(.., new)| new.is_empty());
-        arguments.push(format!("{own}*:refs/*"));
-        arguments.extend(removed.iter().map(|(name, ..)| format!(":{name}")));
-        let stage = |verb: &str| {
-            let lines = moved.iter().map(|(name, _, new)| {
-                format!(
-                    "{verb} {} {}\n",
-                    name.replacen("refs/", &own, 1),
-                    hex::encode(new)
-                )
-            });
-            self.git.run_with_input(
-                &["update-ref", "--stdin"],
-                lines.collect::<String>().as_bytes(),
-            )
-        };
+        arguments.extend(
+            updates
+                .iter()
+                .map(|(name, _, new)| format!("{}:{name}", hex::encode(new))),
+        );
         let output = self
             .remote(ANSWER_TIMEOUT)
-            .and_then(|git| Ok(stage("create").and_then(|_| git.output(&arguments))?));
-        // A ref that stays only keeps its commit.
-        let _ = stage("delete");
+            .and_then(|git| Ok(git.output(&arguments)?));
         match output.map_err(|it| PushFailure::Lost(it.to_string()))? {
             output if output.status.success() => Ok(()),
             output => Err(push_failure(&String::from_utf8_lossy(

@@ -243,8 +243,7 @@ fn build_intent(
     let proposal = &command.payload;
     let event_id = command.envelope.record().event_id;
     let candidate = proposal.payload.candidate_digest();
-    let resource = proposal.payload.resource();
-    let risk_scope = Digest::of(&(classified.risk, resource).to_canonical());
+    let risk_scope = Digest::of(&(classified.risk, proposal.payload.resource()).to_canonical());
     // The journal keeps each grant under its id, which is its digest.
     let grant_id = grant.and(proposal.applicable_grant_id);
     let scoped = [candidate, risk_scope];

@@ -1,0 +1,203 @@
+//! Everyday git behind the hooks: free refs, tags, submodules, drift, and the removal of unused refs.
+
+use std::path::PathBuf;
+
+use redlatch_fakes::git;
+use redlatch_tests::cluster::STEP_TIMEOUT;
+use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
+use redlatch_tests::process::{Answer, command};
+use redlatch_tests::{binary, eventually};
+use serde_json::json;
+
+const REFUSED: i32 = 3;
+
+/// An organism whose `main` has a commit, and the clone in which it was made.
+struct Project {
+    organism: Organism,
+    clone: PathBuf,
+}
+
+impl Project {
+    fn new() -> Project {
+        let organism = Organism::start("refs");
+        organism
+            .land(&organism.commit("first"), LAND_TIMEOUT_S)
+            .assert_exit(0, &[]);
+        let (clone, bare) = (organism.path("clone"), organism.bare());
+        git::run(&bare, &["symbolic-ref", "HEAD", "refs/heads/main"]);
+        git::run(&bare, &["clone", "-q", ".", &clone]);
+        Project {
+            organism,
+            clone: clone.into(),
+        }
+    }
+
+    fn git(&self, line: &str) -> Answer {
+        Answer::of(git::command(&self.clone).args(line.split(' ')))
+    }
+
+    fn run(&self, line: &str) -> Answer {
+        let mut tool = command(&binary("redlatch"));
+        tool.current_dir(&self.clone)
+            .env("REDLATCH_DIR", self.organism.organism_folder());
+        Answer::of(tool.args(line.split(' ')))
+    }
+
+    fn land(&self, options: &str) -> Answer {
+        let _ = std::fs::remove_file(self.organism.path("receipt"));
+        let evidence = self.organism.path("receipt");
+        self.run(&format!("--as runner gate attest --repo . --commit HEAD --command ls --gate-id test --out {evidence}")).assert_exit(0, &[]);
+        self.run(&format!("land --wait 600 --evidence {evidence}{options}"))
+    }
+
+    /// Approves the intent that waits for persons, as soon as there is one.
+    fn approve(&self) -> Answer {
+        let intent = eventually("an intent waits", STEP_TIMEOUT, || {
+            let listed = self.organism.tool(&["-o", "json", "intent", "list"]).json();
+            let waiting = listed["intents"]
+                .as_array()?
+                .iter()
+                .find(|it| it["stage"] == "frozen")?;
+            waiting["intent"].as_str().map(str::to_owned)
+        });
+        self.run(&format!("--as approver approve --yes {intent}"))
+    }
+}
+
+#[test]
+fn persons_choose_the_protected_refs_and_all_others_are_free() {
+    let mut project = Project::new();
+    project
+        .git("commit -q --allow-empty -m topic")
+        .assert_exit(0, &[]);
+    project
+        .git("push origin HEAD:refs/heads/topic")
+        .assert_exit(1, &["refused"]);
+    project
+        .organism
+        .propose_and_approve(&["protect", "main", "refs/tags/v"]);
+    for line in [
+        "HEAD:refs/heads/topic HEAD:refs/tags/mine",
+        "+HEAD~:topic",
+        ":topic :refs/tags/mine",
+    ] {
+        project
+            .git(&format!("push origin {line}"))
+            .assert_exit(0, &[]);
+    }
+    for line in [
+        "heads/main",
+        "heads/redlatch-fence/1",
+        "tags/main",
+        "tags/v1",
+        "heads/topic HEAD:main",
+    ] {
+        project
+            .git(&format!("push origin HEAD:refs/{line}"))
+            .assert_exit(1, &["refused"]);
+    }
+
+    project.git("reset -q --hard HEAD~").assert_exit(0, &[]);
+    std::thread::scope(|scope| {
+        let landing = scope.spawn(|| project.land(" --ref refs/tags/v1 --ask"));
+        project.approve().assert_exit(0, &["refs/tags/v1"]);
+        landing.join().expect("no panic").assert_exit(0, &[]);
+    });
+    project.git("ls-remote --tags origin").assert_exit(0, &[]);
+    project
+        .git(&format!(
+            "update-index --add --cacheinfo 160000,{},module",
+            "1".repeat(40)
+        ))
+        .assert_exit(0, &[]);
+    project.git("commit -q -m module").assert_exit(0, &[]);
+    project
+        .git("push origin +HEAD:refs/tags/v1")
+        .assert_exit(1, &["tag_refused"]);
+    project
+        .land(" --ref refs/tags/v1 --ask")
+        .assert_exit(REFUSED, &["a tag never moves"]);
+
+    project
+        .land("")
+        .assert_exit(REFUSED, &["gitlink_refused", "--submodules"]);
+    project
+        .organism
+        .propose_and_approve(&["protect", "main", "--submodules"]);
+    project.land("").assert_exit(0, &[]);
+
+    ["n1", "n2"].iter().for_each(|it| project.organism.kill(it));
+    project
+        .git("push origin HEAD:refs/heads/topic")
+        .assert_exit(1, &["every ref counts as protected"]);
+}
+
+#[test]
+fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
+    let mut project = Project::new();
+    let sentinel = project.organism.address("sentinel", "service");
+    let signal = "[[signals]]\nname = \"gate/demo\"\nreporter = \"gate\"\nat_most = 1\nscope = \"action:land\"\n";
+    project
+        .organism
+        .reconfigure("sentinel", |it| format!("{it}\n{signal}"));
+    let file = project
+        .organism
+        .organism_folder()
+        .join("clients/gate/gate.toml");
+    let mut config: toml::Table = std::fs::read_to_string(&file)
+        .expect("a file")
+        .parse()
+        .expect("TOML");
+    config.extend([
+        ("sentinel".to_owned(), sentinel.to_string().into()),
+        ("unused_refs_ms".to_owned(), 0.into()),
+    ]);
+    std::fs::write(file, config.to_string()).expect("written");
+
+    project
+        .git("commit -q --allow-empty -m by-hand")
+        .assert_exit(0, &[]);
+    let bare = project.organism.bare();
+    git::run(
+        &bare,
+        &[
+            "fetch",
+            "-q",
+            &project.clone.display().to_string(),
+            "main:main",
+        ],
+    );
+    project.land("").assert_exit(
+        REFUSED,
+        &["stale_head", "redlatch propose adopt refs/heads/main"],
+    );
+    assert_ne!(git::run(&bare, &["for-each-ref", "refs/redlatch/"]), "");
+
+    let watch = project.organism.watch();
+    eventually("the move raises a RED", STEP_TIMEOUT, || {
+        (project.organism.status()["state"] == "stopped").then_some(())
+    });
+    project.organism.wait_until_stops_end("after the move");
+    assert!(
+        project
+            .run("status")
+            .out
+            .contains("DRIFT in demo: refs/heads/main has moved")
+    );
+    assert!(watch.metrics().contains("redlatch_gate_moved_refs_count 1"));
+    assert_eq!(git::run(&bare, &["for-each-ref", "refs/redlatch/"]), "");
+    project
+        .run("--as operator propose adopt")
+        .assert_exit(REFUSED, &["frozen"]);
+
+    project
+        .organism
+        .propose_and_approve(&["reset", "--cause", "an administrator has pushed"]);
+    project
+        .run("--as operator propose adopt")
+        .assert_exit(0, &["the adoption adds", "by-hand"]);
+    project
+        .approve()
+        .assert_exit(0, &[&git::run(&bare, &["rev-parse", "main"])]);
+    assert_eq!(project.organism.status()["drifts"], json!([]));
+}
