@@ -171,6 +171,7 @@ fn an_app_on_github_lands_a_request_and_outlasts_bad_answers() {
             UNAVAILABLE,
             "limits the rate",
         ),
+        (vec![(0, "")], UNAVAILABLE, "did not answer in time"),
         (vec![(502, ""); 3], UNAVAILABLE, "with 502"),
         (
             vec![(429, "retry-after: 1\r\n"), (503, "")],
@@ -294,4 +295,68 @@ fn two_relays_with_a_deploy_key_on_gitlab_land_each_commit_once() {
         )
         .assert_exit(0, &[]);
     team.land("").assert_exit(0, &[]);
+}
+
+#[test]
+fn one_relay_serves_a_second_repository_while_the_first_one_is_lost() {
+    let first = Team::new(false);
+    first.connect(" --yes").assert_exit(0, &[]);
+    let bare = first.organism.bare().with_file_name("web.git");
+    first.git(&format!(
+        "clone -q --bare -c receive.advertisePushOptions=true {} {}",
+        first.organism.bare().display(),
+        bare.display()
+    ));
+    first
+        .run(&format!(
+            "--as operator admit web-gate --new gate --repository web={} --for agent",
+            bare.display()
+        ))
+        .assert_exit(0, &[]);
+    let link = PathBuf::from(first.organism.path("team/demo.git"));
+    std::fs::remove_file(&link).expect("removed");
+    std::os::unix::fs::symlink(&bare, &link).expect("linked");
+    let team = Team {
+        forge: Forge::start(false, &bare, "secret-first"),
+        ..first
+    };
+    team.connect(" --yes --as web-gate")
+        .assert_exit(0, &["ANY branch"]);
+    let file = team
+        .organism
+        .organism_folder()
+        .join("clients/gate/forge.toml");
+    std::fs::write(
+        &file,
+        std::fs::read_to_string(&file)
+            .expect("a file")
+            .replace("demo.git", "lost.git"),
+    )
+    .expect("written");
+
+    let clients = team.organism.organism_folder().join("clients");
+    let _relay = team.relay(
+        "relay.log",
+        &format!("gate relay --folder {}", clients.display()),
+    );
+    std::thread::scope(|scope| {
+        let landing = scope.spawn(|| {
+            team.run(&format!(
+                "land --ask --repository web --repo {}",
+                bare.display()
+            ))
+        });
+        team.organism
+            .approve("approver", &team.organism.waiting_intent())
+            .assert_exit(0, &[]);
+        landing.join().expect("no panic").assert_exit(0, &[]);
+    });
+    assert_eq!(
+        git(&bare, &["rev-parse", "main"]),
+        team.git("rev-parse HEAD")
+    );
+    let doctor = format!("doctor --folder {}", clients.join("gate").display());
+    eventually("the doctor names the lost repository", STEP_TIMEOUT, || {
+        team.run(&doctor).out.contains("lost.git").then_some(())
+    });
 }

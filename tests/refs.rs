@@ -52,14 +52,7 @@ impl Project {
 
     /// Approves the intent that waits for persons, as soon as there is one.
     fn approve(&self) -> Answer {
-        let intent = eventually("an intent waits", STEP_TIMEOUT, || {
-            let listed = self.organism.tool(&["-o", "json", "intent", "list"]).json();
-            let waiting = listed["intents"]
-                .as_array()?
-                .iter()
-                .find(|it| it["stage"] == "frozen")?;
-            waiting["intent"].as_str().map(str::to_owned)
-        });
+        let intent = self.organism.waiting_intent();
         self.run(&format!("--as approver approve --yes {intent}"))
     }
 }
@@ -103,14 +96,13 @@ fn persons_choose_the_protected_refs_and_all_others_are_free() {
         project.approve().assert_exit(0, &["refs/tags/v1"]);
         landing.join().expect("no panic").assert_exit(0, &[]);
     });
-    project.git("ls-remote --tags origin").assert_exit(0, &[]);
+    assert_eq!(
+        git::run(&project.organism.bare(), &["rev-parse", "v1"]),
+        project.git("rev-parse HEAD").out.trim()
+    );
     project
-        .git(&format!(
-            "update-index --add --cacheinfo 160000,{},module",
-            "1".repeat(40)
-        ))
+        .git("commit -q --allow-empty -m later")
         .assert_exit(0, &[]);
-    project.git("commit -q -m module").assert_exit(0, &[]);
     project
         .git("push origin +HEAD:refs/tags/v1")
         .assert_exit(1, &["tag_refused"]);
@@ -118,6 +110,13 @@ fn persons_choose_the_protected_refs_and_all_others_are_free() {
         .land(" --ref refs/tags/v1 --ask")
         .assert_exit(REFUSED, &["a tag never moves"]);
 
+    project
+        .git(&format!(
+            "update-index --add --cacheinfo 160000,{},module",
+            "1".repeat(40)
+        ))
+        .assert_exit(0, &[]);
+    project.git("commit -q -m module").assert_exit(0, &[]);
     project
         .land("")
         .assert_exit(REFUSED, &["gitlink_refused", "--submodules"]);
@@ -186,9 +185,6 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
     );
     assert!(watch.metrics().contains("redlatch_gate_moved_refs_count 1"));
     assert_eq!(git::run(&bare, &["for-each-ref", "refs/redlatch/"]), "");
-    project
-        .run("--as operator propose adopt")
-        .assert_exit(REFUSED, &["frozen"]);
 
     project
         .organism

@@ -73,6 +73,7 @@ impl Organism {
             asks_persons_optional: None,
             base_optional: None,
             waived_checks: Vec::new(),
+            pull_request_optional: None,
         };
         let proposal = proposal.to_canonical();
         let key = EventId(rng.digest());

@@ -359,6 +359,7 @@ impl Organism {
             asks_persons_optional: None,
             base_optional: None,
             waived_checks: Vec::new(),
+            pull_request_optional: None,
         }
     }
 

@@ -48,7 +48,7 @@ api() {
 }
 head_of() { git ls-remote "$url" "refs/heads/$1" | cut -f1; }
 json() { redlatch -o json "${@:2}" 2>/dev/null | jq -r "$1" || true; }
-decide() { expect 0 in_force redlatch -o json --as approver approve --yes "$(json .intent --as operator propose "$@")"; }
+decided() { redlatch -o json --as approver approve --yes "$(json .intent --as operator propose "$@")"; }
 # Commits a file on a new branch that begins at main.
 commit() {
     git fetch --quiet && git checkout --quiet -B "$1" origin/main && echo "$1" >"$1" && git add . && git commit --quiet -m "$1"
@@ -192,12 +192,12 @@ requests_are_refused() {
 
 # Starts a landing, and waits until it is committed.
 begin_landing() {
-    (redlatch land --wait 600 "$@" && echo 'exit 0' || echo "exit $?") >"$work/landing" 2>&1 &
+    (redlatch land --wait 600 "$@" && echo 'ends with 0' || echo "ends with $?") >"$work/landing" 2>&1 &
     await committed cat "$work/landing"
 }
 end_landing() {
-    await 'exit ' cat "$work/landing"
-    expect 0 "exit $1" cat "$work/landing"
+    await 'ends with' cat "$work/landing"
+    expect 0 "ends with $1" cat "$work/landing"
     expect 0 "$2" cat "$work/landing"
     rm "$work/landing"
 }
@@ -254,7 +254,7 @@ drift_is_noticed_and_adopted() {
     commit after-drift
     expect 3 'propose adopt' redlatch land
     expect 0 'the adoption adds' redlatch --as operator propose adopt
-    decide adopt
+    expect 0 in_force decided adopt
     api team DELETE "$rule"
     kill -HUP "$(cat "$work/relay.pid")"
     await 'does not protect refs/heads/main' redlatch status
@@ -286,8 +286,9 @@ a_red_stops_and_undoes() {
     await 'A stop has undone this landing' api agent GET "./issues/$number/comments"
     git fetch --quiet
     same "$(git rev-parse origin/main^ 'origin/main^{tree}')" "$(git rev-parse "$landed" "$landed^^{tree}")" "the revert"
-    decide reset --cause test
-    decide grant restore --dataset README.md --rollback-plan README.md
+    expect 0 in_force decided reset --cause test
+    # The sentinel hears of the reset a moment later.
+    await in_force decided grant restore --dataset README.md --rollback-plan README.md
     commit last
     expect 0 landed redlatch land
 }

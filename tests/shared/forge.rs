@@ -48,7 +48,7 @@ pub struct Stored {
     pub lists: BTreeMap<String, Vec<Value>>,
     /// The relay's present token.
     pub token: String,
-    /// The status and the headers of the next answers, in place of the true ones.
+    /// The status and the headers of the next answers, in place of the true ones. With the status 0 there is no answer.
     pub faults: VecDeque<(u16, &'static str)>,
     /// Whether the repository is archived.
     pub is_archived: bool,
@@ -116,6 +116,7 @@ fn serve(mut stream: &TcpStream, stored: &Mutex<Stored>) -> Option<()> {
     let mut stored = stored.lock().ok()?;
     let (mut headers, body) = ("", serde_json::from_slice(&body).unwrap_or_default());
     let (status, mut answer) = match stored.faults.pop_front() {
+        Some((0, _)) => return reader.read_to_end(&mut Vec::new()).ok().map(drop),
         Some((status, own)) => {
             headers = own;
             (status, json!({ "message": format!("not for {token}") }))

@@ -621,6 +621,19 @@ impl Organism {
         assert_eq!(approved.json()["stage"], "in_force");
     }
 
+    /// Waits until an intent is undecided, and returns its digest.
+    #[track_caller]
+    pub fn waiting_intent(&self) -> String {
+        eventually("an intent waits", STEP_TIMEOUT, || {
+            let listed = self.tool(&["-o", "json", "intent", "list"]).json();
+            let waiting = listed["intents"]
+                .as_array()?
+                .iter()
+                .find(|it| it["stage"] == "frozen")?;
+            waiting["intent"].as_str().map(str::to_owned)
+        })
+    }
+
     /// Returns the id and the tier of a subject's first grant.
     #[track_caller]
     pub fn grant_of(&self, subject: &str) -> (String, String) {

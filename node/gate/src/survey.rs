@@ -12,7 +12,7 @@ use redlatch_types::limits::MOVED_REFS_MAX;
 use redlatch_types::records::{
     ConstitutionV1, GateReportV1, GitRef, LandPayload, ProtectionV1, Text, candidate_digest,
 };
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name, Refusal};
 
 use crate::gate::Gate;
 use crate::push::{CANDIDATES, EVIDENCE};
@@ -74,7 +74,7 @@ impl Gate {
     /// Compares the refs that `list` reads with the journal.
     ///
     /// # Errors
-    /// [`GateError`] if the nodes or the repository do not answer.
+    /// [`GateError`] if the nodes or the repository do not answer, and below feature level 9.
     pub async fn survey(
         &self,
         list: impl FnOnce() -> Result<Refs, GateError>,
@@ -83,8 +83,7 @@ impl Gate {
         let refs = list()?;
         let after = self.work(true, Vec::new()).await?;
         let protection = ProtectionV1::from_canonical(&after.protection);
-        let protection =
-            protection.map_err(|_| GateError::Unavailable("a node shows no protection".into()))?;
+        let protection = protection.map_err(|_| Refusal::FeatureLevel)?;
         Ok(Survey {
             moved: moved(&protection, &before.heads, &refs, &after.heads),
             last: GateReportV1::from_canonical(&after.report).ok(),

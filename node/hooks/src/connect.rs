@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clap::Args;
 use http::Method;
 use redlatch_gate::GateError;
-use redlatch_gate::survey::Survey;
+use redlatch_gate::survey::{Refs, Survey};
 use redlatch_link::config;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::{self, Access, FileError};
@@ -111,12 +111,8 @@ impl Connect {
             Token::Given(read_text(&self.admin_token_file)?),
         )?);
         let loaded = LoadedGate::open(gate).await?;
-        let protection = loaded
-            .gate
-            .protections()
-            .await?
-            .pop()
-            .ok_or_else(|| usage("no node shows the protection"))?;
+        // Below its feature level this fails, before anything on the forge has changed.
+        let protection = loaded.gate.survey(|| Ok(Refs::new())).await?.protection;
         identify(&mut config, &admin).await?;
         let key = self.deploy_key(&mut config, &admin).await?;
         let changes = rules::changes(&admin, &config, &protection).await?;

@@ -112,7 +112,7 @@ impl Guard {
                 "redlatch: unused",
             )?;
         }
-        // Below its feature level the journal takes no report, and persons could not adopt a head.
+
         gate.report_survey(&survey, |_| {}).await?;
         if let Some(text) = drift_text(&survey.moved).filter(|_| survey.moved != self.drift) {
             note(&format!("redlatch: ALARM: {text}"));

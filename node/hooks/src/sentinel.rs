@@ -50,7 +50,7 @@ impl Sentinel {
         }))
     }
 
-    /// Reports `value`, or [`BYPASSED`] if a ref has moved that is not among the `signalled` ones. A lasting alarm would
+    /// Reports `value`. [`BYPASSED`] comes first if a ref has moved that is not among the `signalled` ones. A lasting alarm would
     /// forbid the reset, and only after the reset can persons adopt the head.
     pub(crate) async fn report(
         &self,
@@ -58,15 +58,11 @@ impl Sentinel {
         moved: &[LandPayload],
         signalled: &mut Vec<LandPayload>,
     ) -> Result<(), String> {
-        let is_new = moved.iter().any(|it| !signalled.contains(it));
-        self.send(if is_new {
-            BYPASSED
-        } else {
-            value.max((!moved.is_empty()).into())
-        })
-        .await?;
+        if moved.iter().any(|it| !signalled.contains(it)) {
+            self.send(BYPASSED).await?;
+        }
         *signalled = moved.to_vec();
-        Ok(())
+        self.send(value.max((!moved.is_empty()).into())).await
     }
 
     async fn send(&self, value: i64) -> Result<(), String> {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_proto::v1;
+use redlatch_types::limits::FORGE_LEVEL;
 use redlatch_types::records::{CommitMarkerV1, GateReportV1, LandPayload};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 
@@ -54,6 +55,7 @@ pub fn work(
     let protection = authority
         .governance
         .as_ref()
+        .filter(|it| it.feature_level >= FORGE_LEVEL)
         .map(|it| it.constitution.protection_of(repository));
     v1::GateWorkResponse {
         landings: landings.collect(),

@@ -170,7 +170,9 @@ fn an_adoption_waits_for_the_reset_of_a_red() {
     let latch = world.latch(red);
     world.stop(latch);
     let adoption = ActionPayload::AdoptHead(world.moved(MAIN, 7, 8));
-    assert_eq!(world.refused_change(adoption), Refusal::Frozen);
+    let intent = world.freeze_change(adoption);
+    let command = world.human_authorization(intent, Vec::new());
+    assert_eq!(world.refused(command), Refusal::Frozen);
 }
 
 #[test]

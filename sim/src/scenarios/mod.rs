@@ -78,7 +78,7 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, CHECK_LEVEL, MISSION_LEVEL, PROOF_LEVEL,
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CHECK_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -119,6 +119,8 @@ const PERSONS_DISAGREE: &str = "persons_disagree";
 const NODE_IS_REPLACED: &str = "node_is_replaced";
 /// The scenario with named checks.
 const CHECKS: &str = "checks";
+/// The scenario with a forge.
+const LATE_PUSHES: &str = "late_pushes";
 /// The scenarios with missions.
 const MISSIONS: &str = "missions";
 const MISSION_ACROSS_LEADERS: &str = "mission_across_leaders";
@@ -141,13 +143,14 @@ impl Scenario {
             MISSIONS | MISSION_ACROSS_LEADERS => MISSION_LEVEL,
             NODE_IS_REPLACED => ADMISSION_LEVEL,
             CHECKS => CHECK_LEVEL,
+            LATE_PUSHES => FORGE_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 45] = [
+pub const ALL: [Scenario; 46] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -344,7 +347,7 @@ pub const ALL: [Scenario; 45] = [
         run: |world, _| Box::pin(gates::under_stops(world)),
     },
     Scenario {
-        name: "late_pushes",
+        name: LATE_PUSHES,
         nodes: 3,
         run: |world, _| Box::pin(relays::late_pushes(world)),
     },

@@ -75,8 +75,17 @@ async fn begin_push(
 ) -> Result<IntentDigest, Failure> {
     let refs = world.stage.refs.clone();
     refs.with_forge(|it| it.delays = delays.to_vec());
+    // Each landing with an outcome has raised the version.
+    let version = world
+        .stage
+        .history()
+        .journal
+        .reported
+        .values()
+        .map(|_| 1)
+        .sum::<u64>();
     let change = move |it: &mut ProposalV1| {
-        (it.rollback, it.expected_store_version) = (RollbackPlan::Revert, old.into());
+        (it.rollback, it.expected_store_version) = (RollbackPlan::Revert, version);
         if let ActionPayload::Land(land) = &mut it.payload {
             land.resource.reference = Text::lossy("refs/heads/main");
             [land.old, land.new] =

@@ -176,6 +176,7 @@ impl Workload {
         rng: &mut Rng,
     ) -> Result<Digest, Refusal> {
         let request = CheckRequestV1 {
+            pull_request_optional: None,
             land: land.clone(),
             base_optional: None,
             definition_digest: check().digest(),

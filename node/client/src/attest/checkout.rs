@@ -26,6 +26,8 @@ const NO_CONVERSION: &str = "* -text -ident -filter !working-tree-encoding\n";
 const NAMED_MAX: usize = 5;
 /// Mode of a symbolic link in a git tree.
 const LINK_MODE: &[u8] = b"120000";
+/// Mode of a submodule in a git tree.
+const SUBMODULE_MODE: &[u8] = b"160000";
 
 /// Content of a file, or target of a symbolic link.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,16 +62,12 @@ pub(super) fn fetched(
     Ok(git)
 }
 
-/// Checks out a fetched commit.
+/// Checks out a fetched commit. A submodule is an empty folder.
 ///
 /// # Errors
 /// [`Failure`] with git's reason, or with the names of the files that differ from the commit.
 pub(super) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
     let tree = git.folder();
-    if git.has_gitlinks(id)? {
-        let text = format!("commit {id} contains submodules, which are not supported");
-        return Err(Failure::new(ExitCode::Refused, text).hint("use a commit without submodules"));
-    }
     check_out_unchanged(git, tree, id)?;
     let checked_out = found(tree, format).map_err(|error| failed("read the checkout", &error))?;
     match difference(&committed(git, id)?, &checked_out) {
@@ -170,7 +168,9 @@ fn check_out_unchanged(git: &Git, tree: &Path, id: &ObjectId) -> Result<(), Fail
 /// The files in a commit.
 fn committed(git: &Git, id: &ObjectId) -> Result<Files, GitError> {
     let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &id.to_string()])?;
-    let entries = listed.split(|byte| *byte == 0).filter(|it| !it.is_empty());
+    let entries = listed
+        .split(|byte| *byte == 0)
+        .filter(|it| !it.is_empty() && !it.starts_with(SUBMODULE_MODE));
     let files: Option<Files> = entries.map(entry).collect();
     files.ok_or(GitError::Unreadable("ls-tree"))
 }

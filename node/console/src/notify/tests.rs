@@ -219,3 +219,25 @@ fn tells_once_of_a_grant_that_runs_out() {
     );
     assert!(queue.take_due(now).is_none());
 }
+
+#[test]
+fn tells_once_of_a_drift_and_not_of_what_is_unknown() {
+    let drift = |kind: &str| redlatch_client::answer::Drift {
+        repository: "demo".to_owned(),
+        kind: kind.to_owned(),
+        text: format!("<{kind}>"),
+    };
+    let mut shown = LiveView::default();
+    shown.status.drifts = ["unknown", "moved"].map(drift).into();
+    let (mut queue, now) = (Queue::default(), Monotonic::now());
+    for _ in 0..2 {
+        add_events(&mut queue, &shown, ORIGIN, now);
+    }
+    let body: Value =
+        serde_json::from_slice(&queue.take_due(now).expect("a message").body).expect("JSON");
+    assert_eq!(
+        [&body["type"], &body["data"]["kind"]],
+        ["repository.drifted", "moved"]
+    );
+    assert!(queue.take_due(now).is_none());
+}
