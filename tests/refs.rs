@@ -1,5 +1,6 @@
 //! Everyday git behind the hooks: free refs, tags, submodules, drift, and the removal of unused refs.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use redlatch_fakes::git;
@@ -41,6 +42,15 @@ impl Project {
         tool.current_dir(&self.clone)
             .env("REDLATCH_DIR", self.organism.organism_folder());
         Answer::of(tool.args(line.split(' ')))
+    }
+
+    fn add_submodule(&self) {
+        self.git(&format!(
+            "update-index --add --cacheinfo 160000,{},module",
+            "1".repeat(40)
+        ))
+        .assert_exit(0, &[]);
+        self.git("commit -q -m module").assert_exit(0, &[]);
     }
 
     fn land(&self, options: &str) -> Answer {
@@ -110,13 +120,7 @@ fn persons_choose_the_protected_refs_and_all_others_are_free() {
         .land(" --ref refs/tags/v1 --ask")
         .assert_exit(REFUSED, &["a tag never moves"]);
 
-    project
-        .git(&format!(
-            "update-index --add --cacheinfo 160000,{},module",
-            "1".repeat(40)
-        ))
-        .assert_exit(0, &[]);
-    project.git("commit -q -m module").assert_exit(0, &[]);
+    project.add_submodule();
     project
         .land("")
         .assert_exit(REFUSED, &["gitlink_refused", "--submodules"]);
@@ -196,4 +200,32 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
         .approve()
         .assert_exit(0, &[&git::run(&bare, &["rev-parse", "main"])]);
     assert_eq!(project.organism.status()["drifts"], json!([]));
+}
+
+#[test]
+fn a_landing_makes_two_pushes_and_needs_no_setting_for_an_unchanged_submodule() {
+    let project = Project::new();
+    project
+        .organism
+        .propose_and_approve(&["protect", "--submodules"]);
+    project.add_submodule();
+    project.land("").assert_exit(0, &[]);
+    project.organism.propose_and_approve(&["protect"]);
+
+    // Git runs this hook once for each push.
+    let (hook, pushes) = (
+        project.organism.bare().join("hooks/post-update"),
+        project.organism.path("pushes"),
+    );
+    std::fs::write(&hook, format!("#!/bin/sh\necho $# >>{pushes}\n")).expect("written");
+    std::fs::set_permissions(hook, PermissionsExt::from_mode(0o755)).expect("executable");
+    project
+        .git("commit -q --allow-empty -m next")
+        .assert_exit(0, &[]);
+    project.land("").assert_exit(0, &[]);
+    assert_eq!(
+        std::fs::read_to_string(pushes).expect("read"),
+        "2\n1\n",
+        "refs in each push"
+    );
 }

@@ -111,6 +111,18 @@ pub enum ObjectFormat {
 }
 
 impl ObjectFormat {
+    /// The format that git calls so.
+    ///
+    /// # Errors
+    /// [`GitError::Unreadable`] for an unknown name.
+    pub fn of_name(name: &str) -> Result<ObjectFormat, GitError> {
+        match name {
+            "sha1" => Ok(ObjectFormat::Sha1),
+            "sha256" => Ok(ObjectFormat::Sha256),
+            _ => Err(GitError::Unreadable("rev-parse")),
+        }
+    }
+
     /// Number of hexadecimal digits in a full id.
     pub const fn digits(self) -> usize {
         match self {
@@ -440,11 +452,7 @@ impl Git {
     /// # Errors
     /// [`GitError`].
     pub fn format(&self) -> Result<ObjectFormat, GitError> {
-        match self.line(&["rev-parse", "--show-object-format"])?.as_str() {
-            "sha1" => Ok(ObjectFormat::Sha1),
-            "sha256" => Ok(ObjectFormat::Sha256),
-            _ => Err(GitError::Unreadable("rev-parse")),
-        }
+        ObjectFormat::of_name(&self.line(&["rev-parse", "--show-object-format"])?)
     }
 
     /// Resolves a name to a commit.
@@ -489,15 +497,33 @@ impl Git {
         }
     }
 
-    /// Whether the commit contains submodules.
+    /// Whether `new` has a submodule entry that `old` does not have. Reads only the trees that differ.
     ///
     /// # Errors
     /// [`GitError`].
-    pub fn has_gitlinks(&self, id: &ObjectId) -> Result<bool, GitError> {
-        let listed = self.run(&["ls-tree", "-r", "-z", "--full-tree", &id.to_string()])?;
-        Ok(listed
-            .split(|byte| *byte == 0)
-            .any(|entry| entry.starts_with(b"160000 ")))
+    pub fn changes_gitlinks(
+        &self,
+        old: Option<&ObjectId>,
+        new: &ObjectId,
+    ) -> Result<bool, GitError> {
+        let Some(old) = old else {
+            let listed = self.run(&["ls-tree", "-r", "-z", "--full-tree", &new.to_string()])?;
+            return Ok(listed
+                .split(|byte| *byte == 0)
+                .any(|entry| entry.starts_with(b"160000 ")));
+        };
+        let listed = self.run(&[
+            "diff-tree",
+            "-r",
+            "-z",
+            "--no-renames",
+            "--ignore-submodules=none",
+            &old.to_string(),
+            &new.to_string(),
+        ])?;
+        // Each change is `:MODE MODE ID ID STATUS`, and then its path.
+        let mut changes = listed.split(|byte| *byte == 0).step_by(2);
+        Ok(changes.any(|it| it.get(7..).is_some_and(|it| it.starts_with(b" 160000 "))))
     }
 
     /// Whether `older` is an ancestor of `newer`, or the same commit.

@@ -45,6 +45,7 @@ use crate::intent::watch::{CommitLeaf, Watch};
 use crate::mission;
 use crate::progress::Progress;
 use crate::push;
+use crate::push::Stored;
 use decision::{Proposer, accepted_intent};
 use evidence::Evidence;
 
@@ -178,12 +179,12 @@ async fn land(
         let started = Monotonic::now();
         let (signer, in_force) = client.signer().await?;
         let circumstances = Circumstances::of(&client, &in_force).await?;
-        let pull_request = complete(&mut arguments, &client, &signer, &in_force)?;
+        let (commit, pull_request) = complete(&mut arguments, &client, &signer, &in_force)?;
         let mut is_new = true;
         let attempted = async {
             let plan = Plan {
                 pull_request,
-                ..plan(&arguments, &client, &signer, &in_force).await?
+                ..plan(&arguments, commit, &client, &signer, &in_force).await?
             };
             is_new = matches!(plan.start, Start::Freeze(..));
             attempt(&client, &signer, &in_force, plan).await
@@ -219,13 +220,13 @@ async fn land(
 }
 
 /// Fills in what the clone says, and rebases the commit if that is asked for. A name such as HEAD becomes an id, because
-/// it may mean another commit later. Returns the pull request, if the landing is for one.
+/// it may mean another commit later. Returns the commit, and the pull request if the landing is for one.
 fn complete(
     arguments: &mut Land,
     client: &Client,
     signer: &Signer,
     in_force: &InForce,
-) -> Result<Option<PullRequestV1>, Failure> {
+) -> Result<((ObjectId, ObjectFormat), Option<PullRequestV1>), Failure> {
     let git = Git::in_folder(&arguments.source);
     let format = git.format().map_err(no_source)?;
     let mut commit = git.resolve(&arguments.commit, format)?;
@@ -271,7 +272,7 @@ fn complete(
     }
     arguments.commit = commit.to_string();
     (arguments.repository, arguments.repo) = (Some(remote.name), remote.address);
-    Ok(pull_request)
+    Ok(((commit, format), pull_request))
 }
 
 /// Gets one intent decided, and pushes its commit.
@@ -283,7 +284,9 @@ async fn attempt(
 ) -> Result<(Landed, Option<Failure>), Failure> {
     let branch = plan.land.resource.clone();
     client.report(Progress::Landing(plan.commit.to_string(), branch));
-    push_candidate(client, signer, &plan).await?;
+    client.report(Progress::CandidatePushed(
+        push_candidate(client, signer, &plan).await?,
+    ));
     let is_new = matches!(plan.start, Start::Freeze(..));
     if is_new {
         branch::check_moves_forward(&plan)?;
@@ -296,8 +299,11 @@ async fn attempt(
         true => checks::collect(client, signer, in_force, &plan).await?,
         false => Checked::default(),
     };
-    plan.evidence.append(&mut checked.evidence);
-    push_evidence(client, signer, &plan).await?;
+    if !checked.evidence.is_empty() {
+        // The gate may have removed a ref that nothing named during the checks.
+        plan.evidence.append(&mut checked.evidence);
+        push_candidate(client, signer, &plan).await?;
+    }
     let plan = &plan;
     let proposer = Proposer {
         client,
@@ -337,13 +343,12 @@ async fn attempt(
 /// Checks the source repository, the journal and the branch.
 async fn plan<'a>(
     arguments: &'a Land,
+    (commit, format): (ObjectId, ObjectFormat),
     client: &Client,
     signer: &Signer,
     in_force: &InForce,
 ) -> Result<Plan<'a>, Failure> {
     let git = Git::in_folder(&arguments.source);
-    let format = git.format().map_err(no_source)?;
-    let commit = git.resolve(&arguments.commit, format)?;
     git.commit(&commit, format)?;
     let resource = GitRef {
         repository: arguments
@@ -410,41 +415,23 @@ fn no_source(error: GitError) -> Failure {
     }
 }
 
-/// Pushes the candidate to the gate, signed by this subject.
-async fn push_candidate(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<(), Failure> {
+/// Pushes the candidate and its evidence to the gate, signed by this subject. Returns the candidate's ref.
+async fn push_candidate(
+    client: &Client,
+    signer: &Signer,
+    plan: &Plan<'_>,
+) -> Result<String, Failure> {
     let scope = *client.signed_status().await?.scope();
-    let reference = push::candidate(
-        &plan.git,
-        &plan.gated(),
-        &plan.commit,
-        plan.format,
-        (signer, scope),
-    )?;
-    client.report(Progress::CandidatePushed(reference));
-    Ok(())
-}
-
-/// Pushes the evidence to the gate. The gate may have removed a receipt that a runner has pushed earlier.
-async fn push_evidence(client: &Client, signer: &Signer, plan: &Plan<'_>) -> Result<(), Failure> {
-    let scope = *client.signed_status().await?.scope();
-    plan.evidence.iter().try_for_each(|it| {
-        push::blob(
-            &plan.git,
-            &plan.gated(),
-            EVIDENCE,
-            &it.bytes,
-            (signer, scope),
-        )
-    })
-}
-
-impl Plan<'_> {
-    fn gated(&self) -> Remote {
-        Remote {
-            name: self.land.resource.repository.clone(),
-            address: self.remote.to_owned(),
-        }
+    let remote = Remote {
+        name: plan.land.resource.repository.clone(),
+        address: plan.remote.to_owned(),
+    };
+    let mut refs = vec![Stored::candidate(&plan.commit)];
+    for evidence in &plan.evidence {
+        refs.push(Stored::blob(&plan.git, EVIDENCE, &evidence.bytes)?);
     }
+    push::store(&plan.git, &remote, &refs, (signer, scope))?;
+    Ok(refs.swap_remove(0).reference)
 }
 
 fn resume_hint(intent: IntentDigest) -> String {

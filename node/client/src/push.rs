@@ -49,65 +49,76 @@ fn unreachable(error: GitError) -> Failure {
     }
 }
 
-/// Pushes a candidate commit, signed by a subject.
-pub(crate) fn candidate(
-    git: &Git,
-    remote: &Remote,
-    commit: &ObjectId,
-    format: ObjectFormat,
-    seal: Seal<'_>,
-) -> Result<String, Failure> {
-    let reference = format!("{CANDIDATES}{commit}");
-    create_ref_once(git, remote, commit, &reference, seal, format)?;
-    Ok(reference)
+/// A ref that never moves, and its object.
+pub(crate) struct Stored {
+    pub(crate) reference: String,
+    object: ObjectId,
 }
 
-/// Pushes a blob to the ref below `folder` that its digest names, signed by a subject.
-pub(crate) fn blob(
-    git: &Git,
-    remote: &Remote,
-    folder: &str,
-    bytes: &[u8],
-    seal: Seal<'_>,
-) -> Result<(), Failure> {
-    let id = git.run_with_input(&["hash-object", "-w", "--no-filters", "--stdin"], bytes)?;
-    let id = hex::decode(id.trim_ascii())
-        .ok()
-        .and_then(|it| ObjectId::of_bytes(&it));
-    let (id, format) = id.ok_or(GitError::Unreadable("hash-object"))?;
-    create_ref_once(
-        git,
-        remote,
-        &id,
-        &format!("{folder}{}", Digest::of(bytes)),
-        seal,
-        format,
-    )
-}
-
-/// Creates a ref unless it exists. These refs never move, so an existing one is already correct.
-fn create_ref_once(
-    git: &Git,
-    remote: &Remote,
-    object: &ObjectId,
-    reference: &str,
-    (signer, scope): Seal<'_>,
-    format: ObjectFormat,
-) -> Result<(), Failure> {
-    let statement = CandidatePushV1 {
-        repository: remote.name.clone(),
-        object: Bytes(object.bytes().to_vec()),
-    };
-    let remote = remote.address.as_str();
-    if remote_head(git, remote, reference, format)?.as_ref() == Some(object) {
-        return Ok(());
+impl Stored {
+    /// The ref of a candidate.
+    pub(crate) fn candidate(commit: &ObjectId) -> Stored {
+        Stored {
+            reference: format!("{CANDIDATES}{commit}"),
+            object: commit.clone(),
+        }
     }
-    let option = candidate_option(&signer.seal(scope, &statement));
-    let pushed = push(git, remote, &option, object, reference);
-    // Another client may have created the ref in the meantime.
-    match pushed {
-        Err(_) if remote_head(git, remote, reference, format)?.as_ref() == Some(object) => Ok(()),
-        other => other,
+
+    /// Writes a blob. Its ref is below `folder`, and its digest names it.
+    pub(crate) fn blob(git: &Git, folder: &str, bytes: &[u8]) -> Result<Stored, GitError> {
+        let id = git.run_with_input(&["hash-object", "-w", "--no-filters", "--stdin"], bytes)?;
+        let id = hex::decode(id.trim_ascii())
+            .ok()
+            .and_then(|it| ObjectId::of_bytes(&it));
+        Ok(Stored {
+            reference: format!("{folder}{}", Digest::of(bytes)),
+            object: id.ok_or(GitError::Unreadable("hash-object"))?.0,
+        })
+    }
+
+    fn exists(&self, git: &Git, remote: &Remote) -> Result<bool, Failure> {
+        let (_, format) =
+            ObjectId::of_bytes(self.object.bytes()).ok_or(GitError::Unreadable("an id"))?;
+        Ok(
+            remote_head(git, &remote.address, &self.reference, format)?.as_ref()
+                == Some(&self.object),
+        )
+    }
+}
+
+/// Creates refs unless they exist, each signed by a subject.
+pub(crate) fn store(
+    git: &Git,
+    remote: &Remote,
+    refs: &[Stored],
+    (signer, scope): Seal<'_>,
+) -> Result<(), Failure> {
+    let update = |it: &Stored| {
+        let statement = CandidatePushV1 {
+            repository: remote.name.clone(),
+            object: Bytes(it.object.bytes().to_vec()),
+        };
+        (
+            candidate_option(&signer.seal(scope, &statement)),
+            it.object.clone(),
+            it.reference.clone(),
+        )
+    };
+    let Err(failure) = push(
+        git,
+        &remote.address,
+        &refs.iter().map(update).collect::<Vec<_>>(),
+    ) else {
+        return Ok(());
+    };
+    match refs {
+        // Another client may have created the ref in the meantime.
+        [only] => only.exists(git, remote)?.then_some(()).ok_or(failure),
+        _ if failure.code == ExitCode::Unavailable => Err(failure),
+        // A gate of an earlier build takes one ref at a time. This also tells which ref is refused.
+        _ => refs
+            .chunks(1)
+            .try_for_each(|it| store(git, remote, it, (signer, scope))),
     }
 }
 
@@ -122,21 +133,20 @@ pub(crate) fn landing(
     push(
         git,
         remote,
-        &format!("{INTENT_OPTION}{intent}"),
-        commit,
-        reference,
+        &[(
+            format!("{INTENT_OPTION}{intent}"),
+            commit.clone(),
+            reference.to_owned(),
+        )],
     )
 }
 
-fn push(
-    git: &Git,
-    remote: &str,
-    option: &str,
-    object: &ObjectId,
-    reference: &str,
-) -> Result<(), Failure> {
-    let spec = format!("{object}:{reference}");
-    let pushed = git.for_remote().output(&[
+/// Pushes objects to refs, each with its option. A failure names the first ref.
+fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Result<(), Failure> {
+    let Some((.., reference)) = updates.first() else {
+        return Ok(());
+    };
+    let fixed = [
         "-c",
         "push.followTags=false",
         "push",
@@ -144,12 +154,22 @@ fn push(
         "--no-verify",
         "--no-signed",
         "--recurse-submodules=no",
-        "-o",
-        option,
-        "--end-of-options",
-        remote,
-        &spec,
-    ])?;
+    ];
+    let mut arguments = Vec::from(fixed.map(str::to_owned));
+    // Git then runs each hook only once.
+    arguments.extend((updates.len() > 1).then(|| "--atomic".to_owned()));
+    arguments.extend(
+        updates
+            .iter()
+            .flat_map(|(option, ..)| ["-o".to_owned(), option.clone()]),
+    );
+    arguments.extend(["--end-of-options", remote].map(str::to_owned));
+    arguments.extend(
+        updates
+            .iter()
+            .map(|(_, object, reference)| format!("{object}:{reference}")),
+    );
+    let pushed = git.for_remote().output(&arguments)?;
     if pushed.status.success() {
         return Ok(());
     }

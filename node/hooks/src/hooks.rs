@@ -64,39 +64,46 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
             Monotonic::now().plus(FREE_PASS_TIME),
         );
     }
-    let push = update::classify(updates, &options)?;
+    let requests = update::requests(updates, &options)?;
     let mut configured = LoadedGate::load(config).await?;
     let gate = &mut configured.gate;
     // Ask the actuator before waiting for any node: it knows of a RED even if no node does.
-    let possible_holds = match &push {
-        Push::Landing(_, intent) => gate.check_holds_early(*intent).await?,
-        Push::Candidate(..) | Push::Evidence(..) | Push::Log(..) => PossibleHolds::default(),
+    let possible_holds = match &requests[..] {
+        [Push::Landing(_, intent)] => gate.check_holds_early(*intent).await?,
+        _ => PossibleHolds::default(),
     };
     gate.catch_up().await?;
-    match push {
+    for request in requests {
+        judge(&mut configured, &repository, request, &possible_holds).await?;
+    }
+    Ok(())
+}
+
+async fn judge(
+    configured: &mut LoadedGate,
+    repository: &Repository,
+    request: Push,
+    possible_holds: &PossibleHolds,
+) -> Result<(), GateError> {
+    match request {
         Push::Candidate(commit, client) => {
-            check_client(&mut configured, &client, &commit, &CANDIDATE_SENDERS).await?;
-            repository.check_commit(&commit, &configured.gate).await?;
-            settle_earlier_pushes(&configured, &repository).await;
+            check_client(configured, &client, &commit, &CANDIDATE_SENDERS).await?;
+            repository
+                .check_candidate(&commit, &configured.gate)
+                .await?;
+            settle_earlier_pushes(configured, repository).await;
             Ok(())
         }
         Push::Evidence(blob, digest, client) => {
-            check_client(&mut configured, &client, &blob, &EVIDENCE_SENDERS).await?;
+            check_client(configured, &client, &blob, &EVIDENCE_SENDERS).await?;
             repository.check_blob(&blob, &digest, EVIDENCE_BYTES_MAX)
         }
         Push::Log(blob, digest, client) => {
-            check_client(&mut configured, &client, &blob, &[ActorKind::Runner]).await?;
+            check_client(configured, &client, &blob, &[ActorKind::Runner]).await?;
             repository.check_blob(&blob, &digest, LOG_BYTES_MAX)
         }
         Push::Landing(landing, intent) => {
-            land(
-                &mut configured,
-                &repository,
-                &landing,
-                intent,
-                &possible_holds,
-            )
-            .await
+            land(configured, repository, &landing, intent, possible_holds).await
         }
     }
 }
@@ -154,11 +161,8 @@ async fn settle_earlier_pushes(configured: &LoadedGate, repository: &Repository)
     let Ok(state) = configured.state(Duration::ZERO).await else {
         return;
     };
-    // Open the repository without the objects of this push, which are not accepted yet.
-    let settled = match Repository::open(&repository.folder) {
-        Ok(repository) => reconcile(&configured.gate, &repository, &state).await,
-        Err(error) => Err(error),
-    };
+    // The objects of this push are not accepted yet.
+    let settled = reconcile(&configured.gate, &repository.without_push(), &state).await;
     if let Err(error) = settled {
         note(&format!(
             "redlatch: an earlier landing or rollback is not settled yet: {error}"
@@ -176,7 +180,7 @@ async fn land(
     installed::check_transaction_hook(&repository.folder)?;
     let requested_move = landing.as_move();
     repository
-        .check_commit(&landing.new, &configured.gate)
+        .check_commit(landing.old.as_ref(), &landing.new, &configured.gate)
         .await?;
     check_head(repository, &requested_move)?;
     repository.check_fast_forward(landing)?;
@@ -233,6 +237,14 @@ fn is_landed(reference: &[u8]) -> bool {
         .any(|it| reference.starts_with(it.as_bytes()))
 }
 
+/// Whether a line of a hook's input ends with such a ref.
+fn has_landed_ref(stdin: &[u8]) -> bool {
+    let lines = stdin.split(|byte| *byte == b'\n');
+    lines
+        .filter_map(|line| line.rsplit(|byte| *byte == b' ').next())
+        .any(is_landed)
+}
+
 fn move_free_ref(folder: &Path, command: &str) -> Verdict {
     let moved = Repository::open(folder).and_then(|repository| {
         let update = update::parse(command.as_bytes(), repository.format)?
@@ -258,10 +270,7 @@ pub(crate) fn reference_transaction() -> Result<(), GateError> {
     let Some(push) = pusher::this_push()? else {
         return Ok(());
     };
-    let names = stdin
-        .split(|byte| *byte == b'\n')
-        .filter_map(|line| line.rsplit(|byte| *byte == b' ').next());
-    if names.into_iter().any(is_landed) {
+    if has_landed_ref(&stdin) {
         let repository = HookEnvironment::of_process().directory;
         pass::check(Path::new(&repository.unwrap_or_else(|| ".".into())), &push)?;
     }
@@ -274,14 +283,10 @@ pub(crate) fn reference_transaction() -> Result<(), GateError> {
 /// [`GateError`]. The refs have moved anyway.
 pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
     let stdin = read_stdin()?;
-    let repository = Repository::of_hook(&HookEnvironment::of_process())?;
-    let updates = update::parse(&stdin, repository.format)?;
-    if !updates
-        .iter()
-        .any(|it| is_landed(it.reference.as_str().as_bytes()))
-    {
+    if !has_landed_ref(&stdin) {
         return Ok(());
     }
+    let repository = Repository::of_hook(&HookEnvironment::of_process())?;
     let configured = LoadedGate::open(config).await?;
     let gate = &configured.gate;
     let state = configured.state(gate.bounds().deadline).await?;

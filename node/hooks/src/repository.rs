@@ -81,9 +81,13 @@ impl Repository {
         let folder = absolute(folder)?;
         refuse_unsafe_files(&folder)?;
         let git = Git::of_directory(&folder);
-        if git.line(&["rev-parse", "--is-bare-repository"])? != "true" {
-            return Err(Refused::UnsafeRepository("a work tree").into());
-        }
+        let format = match git
+            .line(&["rev-parse", "--is-bare-repository", "--show-object-format"])?
+            .split_once('\n')
+        {
+            Some(("true", format)) => ObjectFormat::of_name(format)?,
+            _ => return Err(Refused::UnsafeRepository("a work tree").into()),
+        };
         if !git
             .run(&["for-each-ref", "--count=1", "refs/replace/"])?
             .is_empty()
@@ -91,7 +95,7 @@ impl Repository {
             return Err(Refused::UnsafeRepository("refs/replace/").into());
         }
         Ok(Repository {
-            format: git.format()?,
+            format,
             folder,
             git,
         })
@@ -116,13 +120,27 @@ impl Repository {
         Ok(repository)
     }
 
-    /// Checks that the pushed commit exists and matches its id. It may have submodules only if persons allow that.
+    /// The same repository without the objects of a push in progress.
+    pub(crate) fn without_push(&self) -> Repository {
+        Repository {
+            folder: self.folder.clone(),
+            format: self.format,
+            git: Git::of_directory(&self.folder),
+        }
+    }
+
+    /// Checks that a pushed commit exists and matches its id. It may change submodules of `old` only if persons allow that.
     ///
     /// # Errors
     /// [`GateError`].
-    pub(crate) async fn check_commit(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
-        self.git.commit(id, self.format)?;
-        if self.git.has_gitlinks(id)?
+    pub(crate) async fn check_commit(
+        &self,
+        old: Option<&ObjectId>,
+        new: &ObjectId,
+        gate: &Gate,
+    ) -> Result<(), GateError> {
+        self.git.commit(new, self.format)?;
+        if self.git.changes_gitlinks(old, new)?
             && !gate
                 .protections()
                 .await?
@@ -132,6 +150,23 @@ impl Repository {
             return Err(Refused::Gitlink.into());
         }
         Ok(())
+    }
+
+    /// Like [`Repository::check_commit`]. A candidate names no branch, so it is compared with the default one.
+    ///
+    /// # Errors
+    /// [`GateError`].
+    pub(crate) async fn check_candidate(
+        &self,
+        id: &ObjectId,
+        gate: &Gate,
+    ) -> Result<(), GateError> {
+        self.check_commit(
+            self.git.resolve("HEAD", self.format).ok().as_ref(),
+            id,
+            gate,
+        )
+        .await
     }
 
     /// All refs.

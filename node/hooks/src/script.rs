@@ -10,7 +10,7 @@ use super::installed::{MARK, TRANSACTION};
 
 /// The script for `hook`, for a gate with the configuration file `config`.
 ///
-/// The script tries `program` first, and then `redlatch` from the PATH. If neither runs, the push is refused.
+/// The script tries `program` first, and then `redlatch` from the PATH. If neither is executable, the push is refused.
 ///
 /// # Errors
 /// [`GateError`] if a path is not valid Unicode.
@@ -28,7 +28,7 @@ pub(super) fn script(hook: &str, program: &Path, config: &Path) -> Result<String
     Ok(format!(
         "#!/bin/sh\n{MARK}\n{condition}unset REDLATCH_DIR REDLATCH_CONFIG\n\
          for program in {program} redlatch; do\n    \
-             \"$program\" --version </dev/null >/dev/null 2>&1 || continue\n    \
+             [ -x \"$(command -v \"$program\")\" ] || continue\n    \
              exec \"$program\" gate {hook} --config {config}\n\
          done\n\
          printf '%s\\n' {missing} ' hint: on the host of the repository, run redlatch gate install again' >&2\n\

@@ -1,5 +1,7 @@
-//! Parses what a push asks for: one new candidate or evidence ref, one move of a branch, or one new tag. Unless
+//! Parses what a push asks for: new refs of candidates and evidence, one move of a branch, or one new tag. Unless
 //! its refs are unprotected, everything else is refused.
+
+use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -9,6 +11,7 @@ use redlatch_gate::push::{
     BRANCHES, CANDIDATE_OPTION, CANDIDATES, EVIDENCE, INTENT_OPTION, LOGS, is_like_an_id,
 };
 use redlatch_gate::rules::binding::Move;
+use redlatch_types::records::CandidatePushV1;
 use redlatch_types::records::ProtectionV1;
 use redlatch_types::records::TAGS;
 use redlatch_types::records::Text;
@@ -95,11 +98,50 @@ fn update(line: &str, format: ObjectFormat) -> Result<Update, Refused> {
     })
 }
 
-/// Finds out what the push asks for. A push may change only one ref, so it is accepted or refused as a whole.
+/// Finds out what a push asks for. It may create several refs of candidates and evidence, each with its own statement.
+/// Any other push changes one ref. The push is accepted or refused as a whole.
 ///
 /// # Errors
 /// [`Refused`] with the first reason.
-pub(crate) fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refused> {
+pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<Push>, Refused> {
+    let statements: Vec<&String> = options
+        .iter()
+        .filter(|it| it.starts_with(CANDIDATE_OPTION))
+        .collect();
+    let is_stored = |it: &Update| {
+        [CANDIDATES, EVIDENCE]
+            .iter()
+            .any(|kind| it.reference.as_str().starts_with(kind))
+    };
+    if statements.len() < 2 || updates.is_empty() || !updates.iter().all(is_stored) {
+        return Ok(vec![classify(updates, options)?]);
+    }
+    // Git leaves out the refs that exist already, so the order tells nothing. The hook checks the signatures.
+    let object_of = |option: &String| {
+        let envelope = signed_sender(None, std::slice::from_ref(option)).ok()?;
+        Some(
+            CandidatePushV1::from_canonical(&envelope.body.0)
+                .ok()?
+                .object
+                .0,
+        )
+    };
+    let statements: BTreeMap<Vec<u8>, &String> = statements
+        .into_iter()
+        .filter_map(|it| Some((object_of(it)?, it)))
+        .collect();
+    let request = |update: Update| {
+        let own = update
+            .new
+            .as_ref()
+            .and_then(|it| statements.get(it.bytes()));
+        classify(vec![update], &Vec::from_iter(own.map(|it| (*it).clone())))
+    };
+    updates.into_iter().map(request).collect()
+}
+
+/// What a push of one ref asks for.
+fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refused> {
     let last = updates.pop().ok_or(Refused::MalformedPush)?;
     let others = updates.len();
     if others > 0 {

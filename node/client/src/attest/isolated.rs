@@ -16,7 +16,7 @@ use crate::clone::Remote;
 use crate::failure::{Failure, usage};
 use crate::git::{Git, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
-use crate::push::{self, Seal};
+use crate::push::{self, Seal, Stored};
 
 /// Most bytes of a list of files.
 const LIST_BYTES_MAX: u64 = 64 << 20;
@@ -253,16 +253,20 @@ impl<'a> Workspace<'a> {
 
     /// Pushes a log to the gate.
     pub(crate) fn push_log(&self, log: &[u8], seal: Seal<'_>) -> Result<(), Failure> {
-        push::blob(&self.git, &self.remote, LOGS, log, seal)
+        push::store(
+            &self.git,
+            &self.remote,
+            &[Stored::blob(&self.git, LOGS, log)?],
+            seal,
+        )
     }
 
     /// Pushes a receipt to the gate, from which verifiers fetch it.
     pub(crate) fn push_receipt(&self, receipt: &Envelope, seal: Seal<'_>) -> Result<(), Failure> {
-        push::blob(
+        push::store(
             &self.git,
             &self.remote,
-            EVIDENCE,
-            &receipt.to_canonical(),
+            &[Stored::blob(&self.git, EVIDENCE, &receipt.to_canonical())?],
             seal,
         )
     }

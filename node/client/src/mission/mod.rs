@@ -262,9 +262,14 @@ async fn offer(
         .any(|it| it.repository == *repository);
     let is_gated = has_checks || client.config().address_of(repository.as_str()).is_some();
     let remote = Remote::find(client, (signer, &in_force), &git, Some(repository), "");
-    if let (Ok((commit, format)), Ok(remote), true) = (local, remote, is_gated) {
+    if let (Ok((commit, _)), Ok(remote), true) = (local, remote, is_gated) {
         let scope = *client.signed_status().await?.scope();
-        if let Err(failure) = push::candidate(&git, &remote, &commit, format, (signer, scope)) {
+        if let Err(failure) = push::store(
+            &git,
+            &remote,
+            &[push::Stored::candidate(&commit)],
+            (signer, scope),
+        ) {
             client.reporter().notice(format!(
                 "a runner service cannot fetch the commit: {}",
                 failure.text

@@ -459,12 +459,18 @@ impl Forge for Store {
         let Some(new) = self.candidate(&land.new).await? else {
             return Ok(Some("the forge does not have the candidate".to_owned()));
         };
-        if !land.old.0.is_empty() && !self.git.is_ancestor(&self.commit(&land.old.0)?.0, &new)? {
+        let old = match land.old.0.is_empty() {
+            true => None,
+            false => Some(self.commit(&land.old.0)?.0),
+        };
+        if let Some(old) = &old
+            && !self.git.is_ancestor(old, &new)?
+        {
             return Ok(Some(Refused::NotFastForward.to_string()));
         }
         match self.allows_submodules {
             Some(true) => {}
-            _ if !self.git.has_gitlinks(&new)? => {}
+            _ if !self.git.changes_gitlinks(old.as_ref(), &new)? => {}
             Some(false) => return Ok(Some(Refused::Gitlink.to_string())),
             None => {
                 return Err(GateError::Unavailable(
