@@ -1,5 +1,6 @@
 //! A relay on test servers for GitHub and GitLab. `tests/interop/gitea.sh` runs one on a real forge.
 
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
@@ -115,6 +116,16 @@ impl Team {
         self.run(&format!("land --wait 600 --evidence {receipt}{options}"))
     }
 
+    fn diagnostics(&self) -> SocketAddr {
+        home::setting(
+            &self
+                .organism
+                .organism_folder()
+                .join("clients/gate/gate.toml"),
+            "diagnostics",
+        )
+    }
+
     fn wait_for_drift(&self, relay: &Process, kind: &str, words: &str) {
         relay.signal(Signal::HUP);
         eventually(words, STEP_TIMEOUT, || {
@@ -210,13 +221,13 @@ fn an_app_on_github_lands_a_request_and_outlasts_bad_answers() {
         .expect("rulesets")[0]["changes"] = 1.into();
     team.wait_for_drift(&relay, "weakened", "redlatch branch");
     eventually("the metrics show it", STEP_TIMEOUT, || {
-        let (_, text) = page(
-            home::setting(&clients.join("gate/gate.toml"), "diagnostics"),
-            "/metrics",
-        )?;
+        let (_, text) = page(team.diagnostics(), "/metrics")?;
         text.contains("redlatch_relay_is_protected{repository=\"demo\"} 0")
             .then_some(())
     });
+    team.organism
+        .propose_and_approve(&["protect", "main", "refs/tags/v"]);
+    team.wait_for_drift(&relay, "unknown", "other protected refs");
     team.forge.stored().is_archived = true;
     team.wait_for_drift(&relay, "unknown", "archived");
     assert!(!relay.output().contains("secret-"), "{}", relay.output());
@@ -335,7 +346,7 @@ fn one_relay_serves_a_second_repository_while_the_first_one_is_lost() {
     .expect("written");
 
     let clients = team.organism.organism_folder().join("clients");
-    let _relay = team.relay(
+    let relay = team.relay(
         "relay.log",
         &format!("gate relay --folder {}", clients.display()),
     );
@@ -355,6 +366,7 @@ fn one_relay_serves_a_second_repository_while_the_first_one_is_lost() {
         git(&bare, &["rev-parse", "main"]),
         team.git("rev-parse HEAD")
     );
+    team.wait_for_drift(&relay, "unknown", "cannot read the repository");
     let doctor = format!("doctor --folder {}", clients.join("gate").display());
     eventually("the doctor names the lost repository", STEP_TIMEOUT, || {
         team.run(&doctor).out.contains("lost.git").then_some(())

@@ -159,6 +159,7 @@ requests_land() {
         same "$(api agent GET "./issues/$it/comments" | jq length)" 1 "one comment"
     done
     await '"state":"success"' api agent GET ./commits/first/status
+    expect 3 "merged already" redlatch land --pr 1
 
     api agent POST ./forks '{}' >"$work/answer"
     commit forked && git push --quiet "$origin/agent/demo.git" forked
@@ -178,22 +179,35 @@ requests_are_refused() {
     await 'gate stopped' cat "$work/dev.log"
     for change in 'is closed' 'has another head'; do
         number="$(request "${change// /-}")"
-        begin_landing --pr "$number"
+        begin_landing committed --pr "$number"
         case "$change" in
         'is closed') api agent PATCH "./pulls/$number" '{"state":"closed"}' >"$work/answer" ;;
         *) git commit --quiet --amend -m other && git push --quiet --force origin HEAD && await "$(git rev-parse HEAD)" api agent GET "./pulls/$number" ;;
         esac
         start_relay
         end_landing 3 "$change"
+        await "$change" api agent GET "./issues/$number/comments"
         kill_relay
     done
     same "$(head_of main)" "$before" "a refused request moves nothing"
+
+    # An agent gives up waiting and tries again. The request shows the attempt that lands.
+    number="$(request retried)"
+    begin_landing 'waiting for the relay' --pr "$number"
+    kill -- "${groups[-1]}"
+    rm "$work/landing"
+    begin_landing frozen --pr "$number"
+    start_relay
+    end_landing 3 refused
+    await '"merged":true' api agent GET "./pulls/$number"
+    kill_relay
 }
 
-# Starts a landing, and waits until it is committed.
+land() { redlatch land --wait 600 "$@" && echo 'ends with 0' || echo "ends with $?"; }
+# Starts a landing, and waits until it prints these words.
 begin_landing() {
-    (redlatch land --wait 600 "$@" && echo 'ends with 0' || echo "ends with $?") >"$work/landing" 2>&1 &
-    await committed cat "$work/landing"
+    start landing land "${@:2}"
+    await "$1" cat "$work/landing"
 }
 end_landing() {
     await 'ends with' cat "$work/landing"
@@ -205,9 +219,10 @@ end_landing() {
 start_relay() {
     echo "${1:-}" >"$work/step"
     PATH="$work/tools:$PATH" start relay.log sh -c "echo \$\$ >$work/relay.pid; exec redlatch gate relay"
+    relay="${groups[-1]}"
 }
 kill_relay() {
-    kill -KILL -- "${groups[-1]}" 2>/dev/null || true
+    kill -KILL -- "$relay" 2>/dev/null || true
 }
 install_git() {
     install -D /dev/stdin "$work/tools/git" <<END
@@ -234,7 +249,7 @@ let_the_late_push_arrive() {
 a_killed_relay_finishes() {
     for step in fetch claim send report late; do
         commit "$step"
-        begin_landing
+        begin_landing committed
         start_relay "$step"
         await killed cat "$work/step"
         start_relay
@@ -271,7 +286,7 @@ a_red_stops_and_undoes() {
     intent="$(json .intent land --pr "$number")" landed="$(head_of main)"
     kill_relay
     commit underway
-    begin_landing
+    begin_landing committed
     start_relay late
     await killed cat "$work/step"
     redlatch --as operator red raise --scope subject:agent --reason test >"$work/answer" 2>&1

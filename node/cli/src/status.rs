@@ -73,7 +73,7 @@ fn text(report: &Status) -> String {
         let (name, what) = (&drift.repository, escape::line(&drift.text));
         text.push_str(&match drift.kind.as_str() {
             "moved" => format!(
-                "DRIFT in {name}: {what}; to accept that, run redlatch propose adopt in a clone\n"
+                "DRIFT in {name}: {what}; to accept that, run redlatch propose adopt REF in a clone\n"
             ),
             "weakened" => format!("DRIFT in {name}: {what}; run redlatch gate connect again\n"),
             _ => format!("{name}: {what}\n"),

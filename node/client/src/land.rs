@@ -174,7 +174,7 @@ async fn land(
     mut client: Client,
     mut arguments: Land,
 ) -> Result<(Landed, Option<Failure>), Failure> {
-    let mut races = 0;
+    let (mut races, mut was_drift) = (0, false);
     loop {
         let started = Monotonic::now();
         let (signer, in_force) = client.signer().await?;
@@ -199,7 +199,8 @@ async fn land(
             .wait
             .map(|it| it.saturating_sub(started.elapsed()));
         let may_follow = arguments.rebase || arguments.pull_request.is_some();
-        let has_lost = may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure);
+        let has_lost =
+            may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure, &mut was_drift);
         if !is_new || wait == Some(Duration::ZERO) {
             return Err(failure);
         } else if has_lost {

@@ -259,7 +259,7 @@ async fn payload(
         Change::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
         Change::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
         Change::Check(it) => amend(check::amended(it, in_force, now)?),
-        Change::Protect(it) => amend(it.amended(in_force, now)?),
+        Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
         Change::Reset { cause, grounds } => {
             ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?)
         }

@@ -101,23 +101,45 @@ impl Gate {
         survey: &Survey,
         describe: impl FnOnce(&mut GateReportV1),
     ) -> Result<(), GateError> {
-        let first = GateReportV1::first(self.identity().repository.clone());
-        let last = survey.last.as_ref().unwrap_or(&first);
         let mut report = GateReportV1 {
-            previous_digest: last.previous_digest,
             moved: survey.moved.clone(),
-            ..first.clone()
+            ..GateReportV1::first(self.identity().repository.clone())
         };
         describe(&mut report);
-        if report != *last {
-            report.previous_digest = survey
-                .last
-                .as_ref()
-                .map_or(Digest::ZERO, GateReportV1::digest);
+        self.replace_report(survey.last.as_ref(), report).await
+    }
+
+    async fn replace_report(
+        &self,
+        last: Option<&GateReportV1>,
+        mut report: GateReportV1,
+    ) -> Result<(), GateError> {
+        let known = last
+            .cloned()
+            .unwrap_or(GateReportV1::first(report.repository.clone()));
+        report.previous_digest = known.previous_digest;
+        if report != known {
+            report.previous_digest = last.map_or(Digest::ZERO, GateReportV1::digest);
             let envelope = Envelope::seal(self.scope().await?, &self.parts.key, &report);
             self.submit(RawCommand::ReportGate(envelope)).await??;
         }
         Ok(())
+    }
+
+    /// Repeats the last report, with the reason why the gate cannot look again.
+    ///
+    /// # Errors
+    /// As from [`Gate::report_survey`].
+    pub async fn report_unknown(&self, reason: &str) -> Result<(), GateError> {
+        let Ok(last) = GateReportV1::from_canonical(&self.work(false, Vec::new()).await?.report)
+        else {
+            return Ok(());
+        };
+        let report = GateReportV1 {
+            unknown: Text::lossy(reason),
+            ..last.clone()
+        };
+        self.replace_report(Some(&last), report).await
     }
 }
 

@@ -106,6 +106,11 @@ impl Connect {
     /// Protects the repository, and stores its settings beside the gate's configuration.
     pub(crate) async fn run(&self, gate: &Path) -> Result<(), redlatch_client::Failure> {
         let mut config = self.config(gate)?;
+        if ForgeConfig::beside(gate)?.is_some_and(|it| it.url != config.url) {
+            note(
+                "the URL is new: also change it in the configurations of the verifiers, the runners and the clients",
+            );
+        }
         let admin = Arc::new(Api::new(
             &config,
             Token::Given(read_text(&self.admin_token_file)?),
@@ -145,6 +150,11 @@ impl Connect {
         let after = rules::changes(&admin, &config, &protection).await?;
         broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
         config.rules = after.holding;
+        config.protected = protection
+            .ref_prefixes
+            .iter()
+            .map(Text::to_string)
+            .collect();
 
         let store = Store::open(
             config.open()?,

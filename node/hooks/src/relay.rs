@@ -46,6 +46,9 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the forge's rules, the roster and the gate's files are read again.
 const RULES_INTERVAL: Duration = Duration::from_secs(60);
 
+/// What the journal hears. Git's own words could differ each time, and each new text is a leaf.
+const UNREACHED: &str = "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
+
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
 const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
 const PROTECTED: GaugeName = GaugeName::new("redlatch_relay_is_protected");
@@ -189,7 +192,7 @@ impl Served {
     }
 
     /// Runs one of the two loops until the service ends.
-    async fn run(self, is_landing: bool, part: Part) -> Result<(), Failure> {
+    async fn run(mut self, is_landing: bool, part: Part) -> Result<(), Failure> {
         let (loaded, mut reloads) = (LoadedGate::open(&self.config).await?, self.reloads.clone());
         let work = async {
             match is_landing {
@@ -207,7 +210,7 @@ impl Served {
 
     /// Reads the gate's files and the roster again, after a minute or a SIGHUP. Returns whether that was due.
     async fn refresh(
-        &self,
+        &mut self,
         loaded: &mut LoadedGate,
         last: &mut (Option<Monotonic>, watch::Receiver<()>),
     ) -> bool {
@@ -216,7 +219,7 @@ impl Served {
         if is_due {
             last.0 = Some(Monotonic::now());
             last.1.mark_unchanged();
-            match LoadedGate::open(&self.config).await {
+            match self.open().await {
                 Ok(opened) => *loaded = opened,
                 Err(failure) => note(&format!(
                     "redlatch: {}: keeping the previous configuration: {}",
@@ -227,6 +230,14 @@ impl Served {
         is_due
     }
 
+    async fn open(&mut self) -> Result<LoadedGate, Failure> {
+        if let Some(forge) = ForgeConfig::beside(&self.config)?.filter(|it| *it != self.api.config)
+        {
+            self.api = forge.open()?;
+        }
+        LoadedGate::open(&self.config).await
+    }
+
     fn store(&self, loaded: &LoadedGate) -> Result<Store, GateError> {
         Store::open(
             Arc::clone(&self.api),
@@ -235,7 +246,7 @@ impl Served {
         )
     }
 
-    async fn land(&self, mut loaded: LoadedGate, mut part: Part) {
+    async fn land(&mut self, mut loaded: LoadedGate, mut part: Part) {
         let unsettled = self.gauge(
             UNSETTLED,
             "Claims without an outcome, and rollbacks that are not done.",
@@ -277,7 +288,7 @@ impl Served {
         relay(&mut loaded.gate, &store, &state).await
     }
 
-    async fn observe(&self, mut loaded: LoadedGate, mut part: Part) {
+    async fn observe(&mut self, mut loaded: LoadedGate, mut part: Part) {
         let moved = self.gauge(MOVED, "Protected refs that have moved without the relay.");
         let is_protected = self.gauge(
             PROTECTED,
@@ -291,11 +302,12 @@ impl Served {
         let (mut refreshed, mut surveyed) = ((None, self.reloads.clone()), Monotonic::now());
         let (mut requests, mut seen) = (Requests::default(), Seen::default());
         loop {
-            if self.refresh(&mut loaded, &mut refreshed).await {
+            let is_refreshed = self.refresh(&mut loaded, &mut refreshed).await;
+            if is_refreshed {
                 certificate.show(&loaded.credentials.validity(), world::now_unix_ms());
                 seen.rules = None;
             }
-            if seen.rules.is_none() || surveyed.elapsed() >= SURVEY_INTERVAL {
+            if is_refreshed || surveyed.elapsed() >= SURVEY_INTERVAL {
                 surveyed = Monotonic::now();
                 let fault = self
                     .survey(&loaded, &mut seen)
@@ -330,7 +342,15 @@ impl Served {
 
     async fn survey(&self, loaded: &LoadedGate, seen: &mut Seen) -> Result<(), GateError> {
         let (gate, store) = (&loaded.gate, self.store(loaded)?);
-        let survey = gate.survey(|| store.refs(true)).await?;
+        let mut is_reached = true;
+        let survey = gate
+            .survey(|| store.refs(true).inspect_err(|_| is_reached = false))
+            .await;
+        if !is_reached {
+            seen.rules = None;
+            gate.report_unknown(UNREACHED).await?;
+        }
+        let survey = survey?;
         seen.moved.clone_from(&survey.moved);
         if seen.rules.is_none() {
             seen.fault = None;

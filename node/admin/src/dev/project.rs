@@ -10,7 +10,7 @@ use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection, usual_paths};
 use redlatch_client::{Failure, environment};
 use redlatch_link::exit::ExitCode;
-use redlatch_link::file::FileError;
+use redlatch_link::file::{self, FileError};
 use redlatch_terminal::output;
 
 use super::FORGE_FILE;
@@ -136,6 +136,18 @@ impl Project {
             authority: absolute(&self.authority)?,
             ..GitHost::default()
         };
+        if let Some(option) = self.connect.iter().find(|it| {
+            ["--token-file", "--authority"]
+                .iter()
+                .any(|own| it.starts_with(own))
+        }) {
+            return Err(
+                usage(format!("the verifiers need {option} too")).hint("put it before the --")
+            );
+        }
+        self.token_file
+            .iter()
+            .try_for_each(|it| file::read_private(it).map(drop))?;
         Ok((url.to_owned(), host))
     }
 
@@ -180,8 +192,25 @@ impl Project {
         }
     }
 
-    /// Refuses the options for an organism that exists and has no runner service, because they would do nothing.
+    /// Refuses the options for an organism that exists and has no runner service or another forge, because they would do nothing.
     pub(super) fn check_existing(&self, folder: &Path) -> Result<(), Failure> {
+        if let Some(url) = self.repo.as_ref().filter(|_| self.relay) {
+            let (url, host) = self.forge(url)?;
+            let configured = std::fs::read_to_string(folder.join("verifiers/v1/verifier.toml"))
+                .unwrap_or_default();
+            let given = [
+                url,
+                host.token_file.display().to_string(),
+                host.authority.display().to_string(),
+            ];
+            if let Some(other) = given.iter().find(|it| !configured.contains(*it)) {
+                return Err(usage(format!(
+                    "the organism in {} was made without {other}",
+                    folder.display()
+                ))
+                .hint("delete that folder, and run this command again"));
+            }
+        }
         match self.repo {
             Some(_) if !folder.join("clients/runner/runner.toml").exists() => Err(usage(format!(
                 "{} is not empty, and --repo needs a new organism",

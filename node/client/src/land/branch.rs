@@ -16,6 +16,8 @@ use crate::push;
 
 /// A part of the cause if journal and repository disagree, as they do for a moment during each landing.
 const IN_THE_JOURNAL: &str = "in the journal, but";
+/// A part of the hint if no landing explains that.
+const ADOPT: &str = "redlatch propose adopt";
 
 /// The full name of the branch or tag in `--ref`.
 ///
@@ -76,7 +78,7 @@ fn head(
  Some(_) => "another landing has just moved the branch: rebase on it, and land again; if this repeats, run \
                     redlatch gate reconcile on the repository's host".to_owned(),
  None => format!("check --repo; if the branch moved without its gate, persons can accept that: an operator runs \
-                    redlatch propose adopt {reference} in a clone"),
+                    {ADOPT} {reference} in a clone"),
 };
             Err(Failure::of_refusal(Refusal::StaleHead, text).hint(hint))
         }
@@ -129,9 +131,13 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
     Err(Cause::over(Refusal::StaleHead, what).failure())
 }
 
-/// Whether a landing has failed only because another one came first.
-pub(super) fn has_lost_a_race(failure: &Failure) -> bool {
+/// Whether a landing has failed only because another one came first. `was_drift` says whether the last attempt has
+/// found a branch that differed from the journal for no reason. If that repeats, it was no race.
+pub(super) fn has_lost_a_race(failure: &Failure, was_drift: &mut bool) -> bool {
+    let is_drift = failure.hint.as_ref().is_some_and(|it| it.contains(ADOPT));
+    let is_lasting = std::mem::replace(was_drift, is_drift) && is_drift;
     failure.refusal == Some(Refusal::StaleHead)
+        && !is_lasting
         && [BRANCH_MOVED, IN_THE_JOURNAL]
             .iter()
             .any(|it| failure.text.contains(it))

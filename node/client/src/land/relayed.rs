@@ -1,5 +1,6 @@
 //! Landings on a forge: the candidate of a pull request, and the wait for the relay.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use redlatch_journal::IndexKey;
@@ -18,10 +19,12 @@ use crate::git::{Git, GitError, ObjectId};
 use crate::in_force::InForce;
 use crate::intent::watch::Watch;
 use crate::progress::{Progress, Step};
-use crate::{escape, push};
+use crate::{escape, push, status};
 
 /// Pause between two questions about the outcome.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Pause between two questions about the relay's trouble.
+const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The pull request with this number, and the commit that lands it: its head, or a merge commit on the branch. The same
 /// heads give the same merge commit.
@@ -63,7 +66,18 @@ pub(super) fn candidate(
     };
     let base = fetched(branch.as_str())?
         .ok_or_else(|| usage(&format!("the forge has no branch {branch}")))?;
-    if git.is_ancestor(&base, &head)? || git.is_ancestor(&head, &base)? {
+    if git.is_ancestor(&head, &base)? {
+        let text = format!(
+            "refused: {}: pull request {number} is merged already",
+            Refusal::UnlandableCandidate.code()
+        );
+        return Err(
+            Failure::of_refusal(Refusal::UnlandableCandidate, text).hint(
+                "to land a change again that a stop has undone, revert the revert in a new request",
+            ),
+        );
+    }
+    if git.is_ancestor(&base, &head)? {
         return Ok((request, head));
     }
     Ok((request, merge(git, number, branch, &base, &head)?))
@@ -127,8 +141,28 @@ pub(super) async fn outcome(
     wait: Duration,
 ) -> Result<(u64, OutcomeKind), Failure> {
     let (started, intent) = (Monotonic::now(), watch.intent());
+    let (mut asked, mut told) = (started, BTreeSet::new());
     while started.elapsed() < wait {
         client.restart_deadline();
+        if asked.elapsed() > TROUBLE_INTERVAL {
+            asked = Monotonic::now();
+            let drifts = status::of_nodes(client)
+                .await
+                .map(|it| it.drifts)
+                .unwrap_or_default();
+            let own = drifts
+                .iter()
+                .filter(|it| it.repository == plan.land.resource.repository.as_str());
+            let lines = own.map(|it| format!("the relay reports: {}", escape::line(&it.text)));
+            for line in ["waiting for the relay, which goes on without this command".to_owned()]
+                .into_iter()
+                .chain(lines)
+            {
+                if told.insert(line.clone()) {
+                    client.reporter().notice(line);
+                }
+            }
+        }
         let at = At::IndexKey(IndexKey::Effect(transaction).to_bytes());
         let leaf = client
             .ask(async |within| client.nodes.leaf(at, within).await)

@@ -13,6 +13,7 @@ use crate::failure::{Failure, usage};
 use crate::git::{Git, ObjectId, full_ref};
 use crate::in_force::InForce;
 use crate::land::rebase::fetch;
+use crate::progress::Reporter;
 use crate::{escape, push};
 
 /// Most commits that an adoption lists in each direction.
@@ -74,8 +75,18 @@ impl Protection {
     }
 
     /// The next constitution, with this protection in place of the repository's present one.
-    pub(super) fn amended(&self, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
+    pub(super) fn amended(
+        &self,
+        in_force: &InForce,
+        now: u64,
+        reporter: &Reporter,
+    ) -> Result<ConstitutionV1, Failure> {
         let repository = in_force.named_repository(&self.repository)?;
+        if in_force.relayed.contains(&repository) {
+            reporter.notice(
+                "the forge enforces this only after the approval and another redlatch gate connect",
+            );
+        }
         let record = Protection {
             repository,
             ..self.clone()

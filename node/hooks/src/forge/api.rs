@@ -38,15 +38,15 @@ pub(crate) enum Token {
     File(PathBuf),
     /// This command for `sh`. It prints the token, or answers as a credential helper of git does.
     Command(String),
-    /// The token itself.
+    /// An administrator's token itself.
     Given(String),
 }
 
 /// Why a call has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ApiError {
-    #[error("the forge does not accept the token (401): it may have expired")]
-    Unauthorized,
+    #[error("the forge does not accept the token of {0} (401): it may have expired")]
+    Unauthorized(&'static str),
     #[error("the forge refuses {call} ({status}): {message}")]
     Refused {
         call: String,
@@ -77,7 +77,7 @@ impl ApiError {
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Failure {
         let (code, hint) = match error {
-            ApiError::Unauthorized => (
+            ApiError::Unauthorized(_) => (
                 ExitCode::Refused,
                 "create a new token, and write it into its file",
             ),
@@ -235,7 +235,10 @@ impl Api {
                 301 | 308 => return Err(ApiError::Moved),
                 300..=399 => return Err(ApiError::Unavailable(format!("redirects {call}"))),
                 401 if self.memory().printed.take().is_some() && tries == 1 => continue,
-                401 => return Err(ApiError::Unauthorized),
+                401 if matches!(self.token, Token::Given(_)) => {
+                    return Err(ApiError::Unauthorized("the administrator"));
+                }
+                401 => return Err(ApiError::Unauthorized("the relay")),
                 403 | 429 if limit.is_some() => {
                     ApiError::Unavailable("limits the rate of calls".to_owned())
                 }

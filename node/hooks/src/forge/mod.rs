@@ -57,6 +57,8 @@ pub(crate) struct ForgeConfig {
     /// The account of the token. An App has none.
     pub(crate) account: String,
     pub(crate) account_id: u64,
+    /// The beginnings of the refs that `gate connect` has protected. Empty: all.
+    pub(crate) protected: Vec<String>,
     /// The rules that `gate connect` has set, by kind and name, each with the time of its last change if the forge has one.
     pub(crate) rules: std::collections::BTreeMap<String, String>,
 }

@@ -367,6 +367,33 @@ impl Changes {
 /// What the relay's own token shows of the protection: its weakness, and what stays unknown.
 pub(crate) async fn observe(
     api: &Api,
+    decided: &ProtectionV1,
+    refs: &Refs,
+) -> Result<(String, String), ApiError> {
+    // A new decision of persons is no weakening by the forge, and must raise no RED.
+    let set = ProtectionV1 {
+        ref_prefixes: api
+            .config
+            .protected
+            .iter()
+            .map(|it| Text::lossy(it))
+            .collect(),
+        ..decided.clone()
+    };
+    let (weakness, unknown) = observe_rules(api, &set, refs).await?;
+    let outdated = "persons have chosen other protected refs than the forge has: run redlatch gate connect again";
+    Ok((
+        weakness,
+        if set == *decided {
+            unknown
+        } else {
+            outdated.to_owned()
+        },
+    ))
+}
+
+async fn observe_rules(
+    api: &Api,
     protection: &ProtectionV1,
     refs: &Refs,
 ) -> Result<(String, String), ApiError> {

@@ -13,8 +13,8 @@ use redlatch_client::{Client, ClientConfig, Failure, escape};
 use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
-use redlatch_types::records::{LandPayload, PullRequestV1};
-use redlatch_types::{Canonical, IntentDigest};
+use redlatch_types::records::{EffectOutcomeV1, LandPayload, OutcomeKind, PullRequestV1};
+use redlatch_types::{Canonical, IntentDigest, TransactionId};
 
 use crate::forge::{Api, CommitState};
 
@@ -26,15 +26,27 @@ const LEAF_WAIT: Duration = Duration::from_millis(50);
 const FOLLOWED_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 /// Most requests that are followed.
 const FOLLOWED_MAX: usize = 256;
+/// Most attempts without a COMMIT that are remembered for one request.
+const ATTEMPTS_MAX: usize = 16;
 /// Most lines of a comment, and most characters of a line.
 const LINES_MAX: usize = 100;
 const LINE_CHARS_MAX: usize = 400;
 
-/// The last landing for a pull request.
-struct Followed {
+/// One attempt to land a pull request.
+struct Attempt {
     land: LandPayload,
     request: PullRequestV1,
     intent: Option<IntentDigest>,
+    /// Its transaction, from the COMMIT on.
+    transaction: Option<TransactionId>,
+    /// Why the relay has given it up.
+    reason: Option<String>,
+}
+
+/// A pull request.
+struct Followed {
+    /// The attempts for its last head, the latest last.
+    attempts: Vec<Attempt>,
     since: Monotonic,
     /// The text that the forge has.
     shown: String,
@@ -111,12 +123,22 @@ impl Requests {
                 intent.pull_request_optional,
                 Some(digest),
             ),
+            Event::Committed(marker) => {
+                return self.change(
+                    |it| it.intent == Some(marker.intent_digest),
+                    |it| it.transaction = Some(marker.transaction_id),
+                );
+            }
+            Event::EffectReported(id, OutcomeKind::Failed, _, report) => {
+                let reason =
+                    EffectOutcomeV1::from_canonical(&report.body.0).map(|it| it.detail.to_string());
+                return self.change(
+                    |it| it.transaction == Some(id),
+                    |it| it.reason = reason.ok(),
+                );
+            }
             Event::RollbackOrdered(order) => {
-                let undone = self
-                    .followed
-                    .values_mut()
-                    .filter(|it| it.intent == Some(order.intent_digest));
-                return undone.for_each(|it| it.is_over = false);
+                return self.change(|it| it.intent == Some(order.intent_digest), |_| {});
             }
             _ => return,
         };
@@ -126,22 +148,50 @@ impl Requests {
         else {
             return;
         };
-        let followed = Followed {
+        let mut attempts = self
+            .followed
+            .remove(&request.number)
+            .map(|it| it.attempts)
+            .unwrap_or_default();
+        let (number, is_full) = (request.number, attempts.len() >= ATTEMPTS_MAX);
+        attempts.retain(|it| it.request == request && (!is_full || it.is_landing()));
+        attempts.push(Attempt {
             land,
             request,
             intent,
-            since: Monotonic::now(),
-            shown: String::new(),
-            is_over: false,
-        };
-        self.followed.insert(followed.request.number, followed);
+            transaction: None,
+            reason: None,
+        });
+        self.followed.insert(
+            number,
+            Followed {
+                attempts,
+                since: Monotonic::now(),
+                shown: String::new(),
+                is_over: false,
+            },
+        );
         let oldest = self
             .followed
-            .values()
-            .min_by_key(|it| (!it.is_over, it.since))
-            .map(|it| it.request.number);
+            .iter()
+            .min_by_key(|(_, it)| (!it.is_over, it.since))
+            .map(|(number, _)| *number);
         if let Some(oldest) = oldest.filter(|_| self.followed.len() > FOLLOWED_MAX) {
             self.followed.remove(&oldest);
+        }
+    }
+
+    /// Changes an attempt, and has its request looked at again.
+    fn change(&mut self, is_meant: impl Fn(&Attempt) -> bool, change: impl FnOnce(&mut Attempt)) {
+        let found = self.followed.values_mut().find_map(|it| {
+            Some((
+                it.attempts.iter_mut().find(|it| is_meant(it))?,
+                &mut it.is_over,
+            ))
+        });
+        if let Some((attempt, is_over)) = found {
+            change(attempt);
+            *is_over = false;
         }
     }
 }
@@ -169,22 +219,38 @@ async fn open(config: &Path, position: Option<u64>) -> Result<(Client, Tail), Fa
     Ok((client, tail))
 }
 
+impl Attempt {
+    /// Whether it is committed, and not given up.
+    fn is_landing(&self) -> bool {
+        self.transaction.is_some() && self.reason.is_none()
+    }
+}
+
 impl Followed {
     async fn update(&mut self, client: &Client, api: &Api) -> Result<(), Failure> {
-        let (commit, number) = (hex::encode(&self.land.new.0), self.request.number);
+        // An agent that retries after a timeout is refused, while its first attempt lands.
+        let Some(attempt) = self
+            .attempts
+            .iter()
+            .rfind(|it| it.is_landing())
+            .or(self.attempts.last())
+        else {
+            return Ok(());
+        };
+        let (commit, number) = (hex::encode(&attempt.land.new.0), attempt.request.number);
         let of = CheckedCommit {
             commit: commit.clone(),
-            repository: Some(self.land.resource.repository.clone()),
+            repository: Some(attempt.land.resource.repository.clone()),
             repo: String::new(),
             source: "/".into(),
         };
         let tries = client.checks(&of).await?.tries;
-        let report = match self.intent {
+        let report = match attempt.intent {
             Some(intent) => Some(client.intent(intent).await?),
             None => None,
         };
         let (state, headline) = state(&tries, report.as_ref());
-        let text = comment(headline, &self.land, &tries, report.as_ref());
+        let text = comment(headline, attempt, &tries, report.as_ref());
         if text != self.shown {
             let own = match api.own_comment(number).await {
                 // An agent can name any number.
@@ -195,7 +261,7 @@ impl Followed {
                 own => own.map_err(failure)?,
             };
             if own.as_ref().is_none_or(|(_, it)| it.trim() != text) {
-                let head = hex::encode(&self.request.head.0);
+                let head = hex::encode(&attempt.request.head.0);
                 api.set_status(&head, state, headline)
                     .await
                     .map_err(failure)?;
@@ -206,7 +272,7 @@ impl Followed {
             let shown = api.pull_request(number).await.map_err(failure)?;
             if state == CommitState::Success
                 && shown.is_open
-                && shown.head == hex::encode(&self.request.head.0)
+                && shown.head == hex::encode(&attempt.request.head.0)
             {
                 api.mark_merged(number, &commit).await.map_err(failure)?;
             }
@@ -234,7 +300,7 @@ fn state(tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'s
         {
             (CommitState::Failure, "A check has failed.")
         }
-        None => (CommitState::Pending, "The checks run."),
+        None => (CommitState::Pending, "The checks are running."),
         Some("undecided") => (CommitState::Pending, "The decision is open."),
         Some("authorized" | "prepared" | "committed" | "claimed") => {
             (CommitState::Pending, "Decided. The relay lands it.")
@@ -257,15 +323,17 @@ fn state(tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'s
 /// Users' text stands only in a block of code, where no forge reads links, mentions or commands.
 fn comment(
     headline: &str,
-    land: &LandPayload,
+    attempt: &Attempt,
     tries: &[CheckTry],
     report: Option<&IntentReport>,
 ) -> String {
+    let land = &attempt.land;
     let mut lines = vec![format!(
         "commit   {} for {}",
         hex::encode(&land.new.0),
         land.resource.reference
     )];
+    lines.extend(attempt.reason.iter().map(|it| format!("relay    {it}")));
     for it in tries {
         lines.push(format!(
             "check    {}, try {}: {} {}",
@@ -302,6 +370,8 @@ fn comment(
                     .iter()
                     .map(|text| format!("         {}: {text}", it.evaluator))
             });
+            // Verifiers mostly find the same.
+            let findings: Vec<String> = findings.filter(|it| !lines.contains(it)).collect();
             lines.extend(findings);
         }
         let markers = report
