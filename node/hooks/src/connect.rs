@@ -140,22 +140,7 @@ impl Connect {
         }
 
         admit(&mut config, &admin, key).await?;
-        let changes = rules::changes(&admin, &config, &protection).await?;
-        for (rule, id) in &changes.set {
-            rule.set(&admin, &config, id.as_deref()).await?;
-        }
-        for path in &changes.stale {
-            admin.call(Method::DELETE, path, &Value::Null).await?;
-        }
-        let after = rules::changes(&admin, &config, &protection).await?;
-        broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
-        config.rules = after.holding;
-        config.protected = protection
-            .ref_prefixes
-            .iter()
-            .map(Text::to_string)
-            .collect();
-
+        protect(&mut config, &admin, &protection).await?;
         let store = Store::open(
             config.open()?,
             &loaded.state,
@@ -266,6 +251,31 @@ async fn admit(config: &mut ForgeConfig, admin: &Api, key: Option<String>) -> Re
             )
             .await?;
     }
+    Ok(())
+}
+
+/// Sets the rules, reads them back, and notes them in `config`.
+async fn protect(
+    config: &mut ForgeConfig,
+    admin: &Api,
+    protection: &ProtectionV1,
+) -> Result<(), Failure> {
+    let changes = rules::changes(admin, config, protection).await?;
+    for (rule, id) in &changes.set {
+        rule.set(admin, config, id.as_deref()).await?;
+    }
+    for path in &changes.stale {
+        admin.call(Method::DELETE, path, &Value::Null).await?;
+    }
+    let after = rules::changes(admin, config, protection).await?;
+    broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
+    config.rules = after.holding;
+    config.protected = protection
+        .ref_prefixes
+        .iter()
+        .map(Text::to_string)
+        .collect();
+
     Ok(())
 }
 
