@@ -215,11 +215,23 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the nodes show a conflicting history.
     pub async fn for_call(&self) -> Result<Client, Failure> {
+        self.with_rosters_within(ROSTER_AGE_MAX).await
+    }
+
+    /// Follows the changes of the roster now, for all later calls.
+    ///
+    /// # Errors
+    /// As from [`Client::for_call`].
+    pub async fn refresh_rosters(&self) -> Result<(), Failure> {
+        self.with_rosters_within(Duration::ZERO).await.map(drop)
+    }
+
+    async fn with_rosters_within(&self, age_max: Duration) -> Result<Client, Failure> {
         let mut client = self.clone();
         let followed = locked(&self.followed).clone();
         if let Some(Followed { at, rosters, nodes }) = followed {
             (client.rosters, client.nodes) = (rosters, nodes);
-            if at.elapsed() < ROSTER_AGE_MAX {
+            if at.elapsed() < age_max {
                 return Ok(client);
             }
         }

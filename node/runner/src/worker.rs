@@ -150,6 +150,11 @@ impl Worker for ClientWorker {
         Box::pin(async move {
             self.busy.fetch_add(1, Ordering::Relaxed);
             let _busy = Busy(&self.busy);
+            // With the roster from before a recovery the job would fail, and this runner would then skip it.
+            self.client
+                .refresh_rosters()
+                .await
+                .map_err(|failure| failure.to_string())?;
             let result = match job {
                 Kind::Check(key) => self.check(key).await,
                 Kind::Mission(number) => self.mission(MissionNumber(number)).await,
