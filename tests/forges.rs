@@ -230,6 +230,7 @@ fn an_app_on_github_lands_a_request_and_outlasts_bad_answers() {
     team.wait_for_drift(&relay, "unknown", "other protected refs");
     team.forge.stored().is_archived = true;
     team.wait_for_drift(&relay, "unknown", "archived");
+    team.wait_for_drift(&relay, "weakened", "redlatch branch");
     assert!(!relay.output().contains("secret-"), "{}", relay.output());
 }
 

@@ -44,6 +44,25 @@ impl Project {
         Answer::of(tool.args(line.split(' ')))
     }
 
+    /// Lets persons choose the protected refs. The gate asks any majority, so this waits until all nodes have the choice.
+    fn protect(&self, words: &[&str]) {
+        self.organism
+            .propose_and_approve(&[&["protect"], words].concat());
+        let applied = || {
+            let status = self.organism.status();
+            let nodes = status["nodes"].as_array().expect("a list").iter();
+            nodes
+                .map(|it| it["applied"].as_str()?.parse::<u64>().ok())
+                .collect::<Option<Vec<_>>>()
+        };
+        let decided = eventually("all nodes answer", STEP_TIMEOUT, || {
+            applied()?.into_iter().max()
+        });
+        eventually("all nodes have applied it", STEP_TIMEOUT, || {
+            (applied()?.into_iter().min()? >= decided).then_some(())
+        });
+    }
+
     fn add_submodule(&self) {
         self.git(&format!(
             "update-index --add --cacheinfo 160000,{},module",
@@ -76,9 +95,7 @@ fn persons_choose_the_protected_refs_and_all_others_are_free() {
     project
         .git("push origin HEAD:refs/heads/topic")
         .assert_exit(1, &["refused"]);
-    project
-        .organism
-        .propose_and_approve(&["protect", "main", "refs/tags/v"]);
+    project.protect(&["main", "refs/tags/v"]);
     for line in [
         "HEAD:refs/heads/topic HEAD:refs/tags/mine",
         "+HEAD~:topic",
@@ -124,9 +141,7 @@ fn persons_choose_the_protected_refs_and_all_others_are_free() {
     project
         .land("")
         .assert_exit(REFUSED, &["gitlink_refused", "--submodules"]);
-    project
-        .organism
-        .propose_and_approve(&["protect", "main", "--submodules"]);
+    project.protect(&["main", "--submodules"]);
     project.land("").assert_exit(0, &[]);
 
     ["n1", "n2"].iter().for_each(|it| project.organism.kill(it));
@@ -205,12 +220,10 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
 #[test]
 fn a_landing_makes_two_pushes_and_needs_no_setting_for_an_unchanged_submodule() {
     let project = Project::new();
-    project
-        .organism
-        .propose_and_approve(&["protect", "--submodules"]);
+    project.protect(&["--submodules"]);
     project.add_submodule();
     project.land("").assert_exit(0, &[]);
-    project.organism.propose_and_approve(&["protect"]);
+    project.protect(&[]);
 
     // Git runs this hook once for each push.
     let (hook, pushes) = (
@@ -219,6 +232,11 @@ fn a_landing_makes_two_pushes_and_needs_no_setting_for_an_unchanged_submodule() 
     );
     std::fs::write(&hook, format!("#!/bin/sh\necho $# >>{pushes}\n")).expect("written");
     std::fs::set_permissions(hook, PermissionsExt::from_mode(0o755)).expect("executable");
+    // The default branch does not exist, so the gate must find another one to compare with.
+    git::run(
+        &project.organism.bare(),
+        &["symbolic-ref", "HEAD", "refs/heads/master"],
+    );
     project
         .git("commit -q --allow-empty -m next")
         .assert_exit(0, &[]);

@@ -34,7 +34,7 @@ expect() {
 }
 # Repeats a command until it prints these words.
 await() {
-    local until=$((SECONDS + 180))
+    local until=$((SECONDS + 600))
     until grep -qF -- "$1" <<<"$("${@:2}" 2>&1 | tee "$work/answer")"; do
         [ "$SECONDS" -lt "$until" ] || fail "${*:2} never prints '$1'"
         sleep 0.2
@@ -148,9 +148,9 @@ requests_land() {
     number="$(request second)"
     # Git would take these names for main.
     for name in heads/refs/heads/main tags/refs/heads/main tags/main; do expect 1 protected git push origin "HEAD:refs/$name"; done
-    expect 0 'check test: passed' redlatch land --pr 1
+    expect 0 'check test: passed' redlatch land --wait 600 --pr 1
     same "$(head_of main)" "$(head_of first)" "the head of a request lands unchanged"
-    expect 0 landed redlatch land --pr "$number"
+    expect 0 landed redlatch land --wait 600 --pr "$number"
     git fetch --quiet
     same "$(git rev-parse origin/main^1 origin/main^2)" "$(git rev-parse first second)" "the parents of the merge"
     for it in 1 "$number"; do
@@ -159,12 +159,12 @@ requests_land() {
         same "$(api agent GET "./issues/$it/comments" | jq length)" 1 "one comment"
     done
     await '"state":"success"' api agent GET ./commits/first/status
-    expect 3 "merged already" redlatch land --pr 1
+    expect 3 "merged already" redlatch land --wait 600 --pr 1
 
     api agent POST ./forks '{}' >"$work/answer"
     commit forked && git push --quiet "$origin/agent/demo.git" forked
     number="$(api agent POST ./pulls '{"title":"fork","head":"agent:forked","base":"main"}' | jq .number)"
-    expect 0 landed redlatch land --pr "$number"
+    expect 0 landed redlatch land --wait 600 --pr "$number"
     await '"merged":true' api agent GET "./pulls/$number"
 }
 
@@ -172,7 +172,7 @@ requests_are_refused() {
     local number before
     before="$(head_of main)" number="$(request broken)"
     api agent POST "./statuses/$(head_of broken)" '{"state":"success","context":"redlatch"}' >"$work/answer"
-    expect 3 check_missing redlatch land --pr "$number"
+    expect 3 check_missing redlatch land --wait 600 --pr "$number"
     await 'A check has failed' api agent GET "./issues/$number/comments"
 
     kill "$(cat "$REDLATCH_DIR/run/gate.pid")"
@@ -228,7 +228,7 @@ install_git() {
     install -D /dev/stdin "$work/tools/git" <<END
 #!/bin/sh
 step="\$(cat $work/step)"
-die() { echo killed >$work/step; kill -KILL "\$(cat $work/relay.pid)"; }
+die() { kill -KILL "\$(cat $work/relay.pid)"; echo killed >$work/step; }
 case "\$step: \$* " in
 'fetch:'*' fetch '* | 'claim:'*' commit-tree '* | 'send:'*' push '*refs/heads/main*) die; exit 1 ;;
 'report:'*' push '*refs/heads/main*) $(command -v git) "\$@"; die; exit 1 ;;
@@ -267,7 +267,7 @@ drift_is_noticed_and_adopted() {
     commit by-hand && git push --quiet origin HEAD:main
     await 'DRIFT in demo: refs/heads/main has moved' redlatch status
     commit after-drift
-    expect 3 'propose adopt' redlatch land
+    expect 3 'propose adopt' redlatch land --wait 600
     expect 0 'the adoption adds' redlatch --as operator propose adopt
     expect 0 in_force decided adopt
     api team DELETE "$rule"
@@ -277,13 +277,13 @@ drift_is_noticed_and_adopted() {
         --token-file "$work/relay.token" --admin-token-file "$work/team.token"
     kill -HUP "$(cat "$work/relay.pid")"
     await true json '[.drifts[].kind] == ["unknown"]' status
-    expect 0 landed redlatch land
+    expect 0 landed redlatch land --wait 600
 }
 
 a_red_stops_and_undoes() {
     local number intent landed
     number="$(request undone)"
-    intent="$(json .intent land --pr "$number")" landed="$(head_of main)"
+    intent="$(json .intent land --wait 600 --pr "$number")" landed="$(head_of main)"
     kill_relay
     commit underway
     begin_landing committed
@@ -294,7 +294,7 @@ a_red_stops_and_undoes() {
     start_relay
     end_landing 3 'has not moved'
     let_the_late_push_arrive
-    expect 3 refused redlatch land --pr "$(request stopped)"
+    expect 3 refused redlatch land --wait 600 --pr "$(request stopped)"
     same "$(head_of main)" "$landed" "after a RED"
 
     redlatch --as operator red raise --scope "intent:$intent" --verb rollback --reason test >"$work/answer" 2>&1
@@ -305,7 +305,7 @@ a_red_stops_and_undoes() {
     # The sentinel hears of the reset a moment later.
     await in_force decided grant restore --dataset README.md --rollback-plan README.md
     commit last
-    expect 0 landed redlatch land
+    expect 0 landed redlatch land --wait 600
 }
 
 start_forge

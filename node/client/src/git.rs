@@ -111,7 +111,7 @@ pub enum ObjectFormat {
 }
 
 impl ObjectFormat {
-    /// The format that git calls so.
+    /// Parses git's name of a format.
     ///
     /// # Errors
     /// [`GitError::Unreadable`] for an unknown name.

@@ -80,7 +80,7 @@ fn millis(span: Duration) -> u64 {
 
 const UNUSED_REFS_MS: u64 = 10 * 60 * 1_000;
 
-/// Otherwise an earlier build could not read a new file.
+/// The default is omitted, so that earlier builds can read the file.
 fn is_usual_grace(ms: &u64) -> bool {
     *ms == UNUSED_REFS_MS
 }

@@ -25,7 +25,7 @@ const ASKED_MAX: usize = 4_096;
 /// The object id of each ref of a repository.
 pub type Refs = BTreeMap<String, Vec<u8>>;
 
-/// A repository beside the journal.
+/// The result of comparing refs with the journal.
 #[derive(Clone, Debug)]
 pub struct Survey {
     /// All refs.

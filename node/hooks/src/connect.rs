@@ -141,6 +141,10 @@ impl Connect {
 
         admit(&mut config, &admin, key).await?;
         protect(&mut config, &admin, &protection).await?;
+        if gate.with_file_name(forge::FILE).exists() {
+            // A running relay would take the new rules for weakened ones.
+            save(&config, gate)?;
+        }
         let store = Store::open(
             config.open()?,
             &loaded.state,
@@ -152,15 +156,7 @@ impl Connect {
                 "an administrator can still push to a protected branch".to_owned(),
             ))?;
         }
-        let text = format!(
-            "# Written by redlatch gate connect. Run that again to change it.\n{}",
-            config::print(&config)?
-        );
-        file::replace_file(
-            &gate.with_file_name(forge::FILE),
-            text.as_bytes(),
-            Access::Public,
-        )?;
+        save(&config, gate)?;
         Ok(check(&loaded, &config).await?)
     }
 
@@ -251,6 +247,19 @@ async fn admit(config: &mut ForgeConfig, admin: &Api, key: Option<String>) -> Re
             )
             .await?;
     }
+    Ok(())
+}
+
+fn save(config: &ForgeConfig, gate: &Path) -> Result<(), Failure> {
+    let text = format!(
+        "# Written by redlatch gate connect. Run that again to change it.\n{}",
+        config::print(config)?
+    );
+    file::replace_file(
+        &gate.with_file_name(forge::FILE),
+        text.as_bytes(),
+        Access::Public,
+    )?;
     Ok(())
 }
 
@@ -357,6 +366,7 @@ pub(crate) async fn check(loaded: &LoadedGate, config: &ForgeConfig) -> Result<(
     let (weakness, unknown) = rules::observe(&api, &survey.protection, &survey.refs).await?;
     report(loaded, &survey, &weakness, &unknown).await?;
     broken(Some(weakness).filter(|it| !it.is_empty()))?;
+    broken(Some(unknown.clone()).filter(|it| it == rules::OUTDATED))?;
     broken(store.broken_assumption()?)?;
     note("the forge pushes atomically, refuses a rewrite, and keeps candidates and evidence");
     if !unknown.is_empty() {

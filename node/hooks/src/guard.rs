@@ -38,8 +38,9 @@ pub(super) struct Guard {
     ready: Condition,
     is_asked: Gauge,
     moved: Gauge,
-    /// The moves without the gate that the journal has, and those that the sentinel has.
+    /// The moves without the gate that the journal has.
     drift: Vec<LandPayload>,
+    /// The moves that the sentinel has.
     signalled: Vec<LandPayload>,
     unused: UnusedRefs,
     /// The last fault, if any.

@@ -46,21 +46,21 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the forge's rules, the roster and the gate's files are read again.
 const RULES_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What the journal hears. Git's own words could differ each time, and each new text is a leaf.
+/// The fixed text for the journal. Git's own words could differ each time, and each new text is a leaf.
 const UNREACHED: &str = "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
 
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
 const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
 const PROTECTED: GaugeName = GaugeName::new("redlatch_relay_is_protected");
 
-/// A part of the service that can fail. It shows its state in the readiness, and logs each change.
-struct Part {
+/// The health of one loop of the service. It shows its state in the readiness, and logs each change.
+struct Health {
     repository: String,
     ready: Condition,
     fault: Option<String>,
 }
 
-impl Part {
+impl Health {
     fn show(&mut self, fault: Option<String>) {
         match &fault {
             Some(text) => self.ready.unmet(format!("{}: {text}", self.repository)),
@@ -75,7 +75,7 @@ impl Part {
 
 /// One repository.
 #[derive(Clone)]
-struct Served {
+struct RepositoryContext {
     config: PathBuf,
     name: String,
     api: Arc<Api>,
@@ -88,12 +88,14 @@ struct Served {
 
 /// What the relay has last seen of a repository.
 #[derive(Default)]
-struct Seen {
+struct Observation {
     moved: Vec<LandPayload>,
     /// The moves that the sentinel has.
     signalled: Vec<LandPayload>,
-    /// The weakness of the protection, and what is unknown of it. `None` if the rules are to be read again.
-    rules: Option<(String, String)>,
+    /// Why others can move a protected ref. Empty if they cannot.
+    weakness: String,
+    /// What is unknown of the protection. `None` if the rules are to be read again.
+    unknown: Option<String>,
     /// Why the rules could not be read.
     fault: Option<ApiError>,
     unused: UnusedRefs,
@@ -137,7 +139,7 @@ pub(crate) async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
         let loaded = LoadedGate::open(&config).await?;
         addresses.extend(loaded.diagnostics.clone());
         let name = loaded.gate.identity().repository.to_string();
-        let served = Served {
+        let served = RepositoryContext {
             config,
             name,
             api,
@@ -172,13 +174,13 @@ pub(crate) async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
     }
 }
 
-impl Served {
-    fn part(&self, name: &'static str) -> Part {
+impl RepositoryContext {
+    fn part(&self, name: &'static str) -> Health {
         let ready = self
             .diagnostics
             .readiness
             .condition(name, &format!("{}: not looked at yet", self.name));
-        Part {
+        Health {
             repository: self.name.clone(),
             ready,
             fault: None,
@@ -192,7 +194,7 @@ impl Served {
     }
 
     /// Runs one of the two loops until the service ends.
-    async fn run(mut self, is_landing: bool, part: Part) -> Result<(), Failure> {
+    async fn run(mut self, is_landing: bool, part: Health) -> Result<(), Failure> {
         let (loaded, mut reloads) = (LoadedGate::open(&self.config).await?, self.reloads.clone());
         let work = async {
             match is_landing {
@@ -246,7 +248,7 @@ impl Served {
         )
     }
 
-    async fn land(&mut self, mut loaded: LoadedGate, mut part: Part) {
+    async fn land(&mut self, mut loaded: LoadedGate, mut part: Health) {
         let unsettled = self.gauge(
             UNSETTLED,
             "Claims without an outcome, and rollbacks that are not done.",
@@ -288,7 +290,7 @@ impl Served {
         relay(&mut loaded.gate, &store, &state).await
     }
 
-    async fn observe(&mut self, mut loaded: LoadedGate, mut part: Part) {
+    async fn observe(&mut self, mut loaded: LoadedGate, mut part: Health) {
         let moved = self.gauge(MOVED, "Protected refs that have moved without the relay.");
         let is_protected = self.gauge(
             PROTECTED,
@@ -300,12 +302,12 @@ impl Served {
             world::now_unix_ms(),
         );
         let (mut refreshed, mut surveyed) = ((None, self.reloads.clone()), Monotonic::now());
-        let (mut requests, mut seen) = (Requests::default(), Seen::default());
+        let (mut requests, mut seen) = (Requests::default(), Observation::default());
         loop {
             let is_refreshed = self.refresh(&mut loaded, &mut refreshed).await;
             if is_refreshed {
                 certificate.show(&loaded.credentials.validity(), world::now_unix_ms());
-                seen.rules = None;
+                seen.unknown = None;
             }
             if is_refreshed || surveyed.elapsed() >= SURVEY_INTERVAL {
                 surveyed = Monotonic::now();
@@ -314,11 +316,7 @@ impl Served {
                     .await
                     .err()
                     .map(|it| it.to_string());
-                let weakness = seen
-                    .rules
-                    .as_ref()
-                    .map(|(it, _)| it.clone())
-                    .filter(|it| !it.is_empty());
+                let weakness = Some(seen.weakness.clone()).filter(|it| !it.is_empty());
                 moved.set(seen.moved.len());
                 is_protected.set(usize::from(fault.is_none() && weakness.is_none()));
                 if let Some(sentinel) = &loaded.sentinel {
@@ -327,7 +325,7 @@ impl Served {
                     } else {
                         fault.is_some().into()
                     };
-                    // The sentinel notices a signal that stays away.
+                    // The sentinel notices a missing signal.
                     let _ = sentinel
                         .report(value, &seen.moved, &mut seen.signalled)
                         .await;
@@ -340,30 +338,32 @@ impl Served {
         }
     }
 
-    async fn survey(&self, loaded: &LoadedGate, seen: &mut Seen) -> Result<(), GateError> {
+    async fn survey(&self, loaded: &LoadedGate, seen: &mut Observation) -> Result<(), GateError> {
         let (gate, store) = (&loaded.gate, self.store(loaded)?);
         let mut is_reached = true;
         let survey = gate
             .survey(|| store.refs(true).inspect_err(|_| is_reached = false))
             .await;
         if !is_reached {
-            seen.rules = None;
+            seen.unknown = None;
             gate.report_unknown(UNREACHED).await?;
         }
         let survey = survey?;
         seen.moved.clone_from(&survey.moved);
-        if seen.rules.is_none() {
+        if seen.unknown.is_none() {
             seen.fault = None;
             let observed = rules::observe(&self.api, &survey.protection, &survey.refs).await;
-            seen.rules = Some(observed.unwrap_or_else(|it| {
-                (
-                    String::new(),
-                    format!("the protection is unknown: {}", seen.fault.insert(it)),
-                )
-            }));
+            // A weakness lasts until a successful read shows that it is gone.
+            seen.unknown = Some(match observed {
+                Ok((weakness, unknown)) => {
+                    seen.weakness = weakness;
+                    unknown
+                }
+                Err(error) => format!("the protection is unknown: {}", seen.fault.insert(error)),
+            });
         }
-        let (weakness, unknown) = seen.rules.clone().unwrap_or_default();
-        connect::report(loaded, &survey, &weakness, &unknown).await?;
+        let unknown = seen.unknown.clone().unwrap_or_default();
+        connect::report(loaded, &survey, &seen.weakness, &unknown).await?;
         store.remove(
             &seen
                 .unused
@@ -371,6 +371,9 @@ impl Served {
                 .await?,
             &survey.refs,
         )?;
+        if unknown == rules::OUTDATED {
+            return Err(GateError::Unavailable(unknown));
+        }
         seen.fault.clone().map_or(Ok(()), |it| Err(it.into()))
     }
 }

@@ -8,6 +8,7 @@ use std::{fs, io};
 
 use redlatch_client::environment;
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
+use redlatch_gate::push::BRANCHES;
 use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
 use redlatch_gate::survey::Refs;
@@ -32,6 +33,9 @@ const UNSAFE_FILES: [(&str, &str); 6] = [
     ("commondir", "a common directory elsewhere"),
     ("config.worktree", "a second configuration file"),
 ];
+
+/// Most branches with whose submodules a candidate is compared.
+const COMPARED_BRANCHES_MAX: usize = 64;
 
 /// Variables that git sets for a hook, mainly about the location of received objects.
 #[derive(Clone, Debug, Default)]
@@ -152,7 +156,8 @@ impl Repository {
         Ok(())
     }
 
-    /// Like [`Repository::check_commit`]. A candidate names no branch, so it is compared with the default one.
+    /// Like [`Repository::check_commit`]. A candidate names no branch, so it passes if it fits the default branch or a
+    /// protected one. Its landing is checked again.
     ///
     /// # Errors
     /// [`GateError`].
@@ -161,12 +166,23 @@ impl Repository {
         id: &ObjectId,
         gate: &Gate,
     ) -> Result<(), GateError> {
-        self.check_commit(
-            self.git.resolve("HEAD", self.format).ok().as_ref(),
-            id,
-            gate,
-        )
-        .await
+        let default = self.git.resolve("HEAD", self.format).ok();
+        let checked = self.check_commit(default.as_ref(), id, gate).await;
+        if matches!(checked, Err(GateError::Refused(Refused::Gitlink))) {
+            let (refs, protections) = (self.refs()?, gate.protections().await?);
+            let protected = refs.iter().filter(|(name, _)| {
+                name.starts_with(BRANCHES) && protections.iter().all(|it| it.covers(name))
+            });
+            for (head, _) in protected
+                .filter_map(|(_, head)| ObjectId::of_bytes(head))
+                .take(COMPARED_BRANCHES_MAX)
+            {
+                if !self.git.changes_gitlinks(Some(&head), id)? {
+                    return Ok(());
+                }
+            }
+        }
+        checked
     }
 
     /// All refs.

@@ -50,8 +50,8 @@ impl Sentinel {
         }))
     }
 
-    /// Reports `value`. [`BYPASSED`] comes first if a ref has moved that is not among the `signalled` ones. A lasting alarm would
-    /// forbid the reset, and only after the reset can persons adopt the head.
+    /// Reports [`BYPASSED`] if a ref has moved that is not among the `signalled` ones. Then reports `value`, and at least 1
+    /// while a ref differs. A lasting alarm would forbid the reset, which persons need before they can adopt the head.
     pub(crate) async fn report(
         &self,
         value: i64,

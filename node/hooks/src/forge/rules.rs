@@ -17,6 +17,10 @@ const MARKED_MAX: usize = 8;
 /// With a branch or tag called `refs/heads/main`, git refuses every push to `main` as ambiguous.
 const AMBIGUOUS: &str = "refs/";
 
+/// What is unknown of the protection after a new decision of persons.
+pub(crate) const OUTDATED: &str =
+    "persons have chosen other protected refs than the forge has: run redlatch gate connect again";
+
 /// One rule on a forge.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
@@ -381,13 +385,12 @@ pub(crate) async fn observe(
         ..decided.clone()
     };
     let (weakness, unknown) = observe_rules(api, &set, refs).await?;
-    let outdated = "persons have chosen other protected refs than the forge has: run redlatch gate connect again";
     Ok((
         weakness,
         if set == *decided {
             unknown
         } else {
-            outdated.to_owned()
+            OUTDATED.to_owned()
         },
     ))
 }

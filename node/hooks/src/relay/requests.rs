@@ -45,7 +45,7 @@ struct Attempt {
 
 /// A pull request.
 struct Followed {
-    /// The attempts for its last head, the latest last.
+    /// The committed attempts and those for its last head, the latest last.
     attempts: Vec<Attempt>,
     since: Monotonic,
     /// The text that the forge has.
@@ -154,7 +154,7 @@ impl Requests {
             .map(|it| it.attempts)
             .unwrap_or_default();
         let (number, is_full) = (request.number, attempts.len() >= ATTEMPTS_MAX);
-        attempts.retain(|it| it.request == request && (!is_full || it.is_landing()));
+        attempts.retain(|it| it.is_landing() || it.request == request && !is_full);
         attempts.push(Attempt {
             land,
             request,
@@ -181,7 +181,7 @@ impl Requests {
         }
     }
 
-    /// Changes an attempt, and has its request looked at again.
+    /// Changes an attempt, and marks its request for an update.
     fn change(&mut self, is_meant: impl Fn(&Attempt) -> bool, change: impl FnOnce(&mut Attempt)) {
         let found = self.followed.values_mut().find_map(|it| {
             Some((
@@ -320,7 +320,7 @@ fn state(tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'s
     }
 }
 
-/// Users' text stands only in a block of code, where no forge reads links, mentions or commands.
+/// Puts users' text in a code block, where no forge reads links, mentions or commands.
 fn comment(
     headline: &str,
     attempt: &Attempt,
