@@ -147,7 +147,7 @@ fn assert_gate_metrics(shown: &str) {
     let rows = section.expect("the heading").lines();
     let names = rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next());
     let names: Vec<&str> = names.collect();
-    assert_eq!(names.len(), 4, "{names:?}");
+    assert_eq!(names.len(), 5, "{names:?}");
     for name in names {
         assert!(
             shown.contains(&format!("# TYPE {name} ")),
