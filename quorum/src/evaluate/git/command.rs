@@ -88,7 +88,8 @@ const RUN_WITH_MEMORY_LIMIT: &str = "ulimit -v \"$1\" && shift && exec git \"$@\
 impl Git {
     /// The command that runs git with these arguments.
     pub(super) fn command<S: AsRef<OsStr>>(&self, folder: &Path, arguments: &[S]) -> Command {
-        let mut command = Command::new("sh");
+        // With a name in place of the path, the standard library would copy this whole process first.
+        let mut command = Command::new("/bin/sh");
         command
             .args(["-c", RUN_WITH_MEMORY_LIMIT, "git"])
             .arg((self.memory_bytes_max / 1024).to_string())
@@ -156,7 +157,14 @@ impl Git {
         what: &'static str,
         arguments: &[S],
     ) -> Result<Output, GitFault> {
-        let mut command = self.command(folder, arguments);
+        Git::finish(self.command(folder, arguments), what).await
+    }
+
+    /// Runs a command to its end. A non-zero exit code is an error.
+    pub(super) async fn finish(
+        mut command: Command,
+        what: &'static str,
+    ) -> Result<Output, GitFault> {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.process_group(0).spawn().map_err(GitFault::Start)?;
         let _helpers = HelperProcesses::of(&child);

@@ -18,6 +18,7 @@ mod objects;
 mod quarantine;
 mod rules;
 mod settings;
+mod upkeep;
 mod walk;
 
 #[cfg(all(test, not(madsim)))]

@@ -18,6 +18,7 @@ use tokio::sync::Mutex;
 use super::HostConfig;
 use super::command::{Git, GitFault};
 use super::objects::{FolderId, ObjectFormat, ObjectId, Objects};
+use super::upkeep::Upkeep;
 
 /// Refs of candidates in the source.
 const CANDIDATES: &str = "refs/redlatch/candidate/";
@@ -27,8 +28,8 @@ const EVIDENCE: &str = "refs/redlatch/evidence/";
 const BRANCH: &str = "refs/redlatch/branch";
 /// Largest evidence file, in bytes.
 const EVIDENCE_BYTES_MAX: u64 = 64 * 1024;
-/// Most idle processes of git. The evaluators of one intent run at the same time, and each needs its own.
-const IDLE_MAX: usize = 4;
+/// Most idle processes of git. Evaluators and ballots run at the same time, and each evaluation needs its own.
+const IDLE_MAX: usize = 32;
 
 /// The memory limit also applies to packs that git maps. Without the two pack settings, git maps whole packs.
 const CONFIGURATION: &str = "[safe]\n\tdirectory = *\n[core]\n\thooksPath = /dev/null\n\tfsmonitor = false\n\
@@ -84,6 +85,7 @@ pub struct Quarantine {
     fetching: Mutex<()>,
     /// Running processes that no evaluation uses.
     idle: std::sync::Mutex<Vec<Objects>>,
+    pub(super) upkeep: Upkeep,
 }
 
 impl Quarantine {
@@ -94,6 +96,7 @@ impl Quarantine {
             host: HostConfig::default(),
             fetching: Mutex::new(()),
             idle: std::sync::Mutex::default(),
+            upkeep: Upkeep::default(),
         }
     }
 
@@ -206,7 +209,11 @@ impl Quarantine {
             git,
             references.iter().map(|it| format!("+{it}:{it}")).collect(),
         )
-        .await
+        .await?;
+        self.upkeep
+            .after_fetch(git, references, [CANDIDATES, EVIDENCE])
+            .await;
+        Ok(())
     }
 
     async fn fetch_specs(&self, git: &Git, refspecs: Vec<String>) -> Result<(), GitFault> {

@@ -148,7 +148,7 @@ exec git "$@"
     }
 }
 
-fn evaluator(quarantine: Arc<Quarantine>, symlinks: Symlinks) -> GitEvaluator {
+pub(super) fn evaluator(quarantine: Arc<Quarantine>, symlinks: Symlinks) -> GitEvaluator {
     let limits = Limits {
         file_bytes_max: 100,
         changed_bytes_max: 1_000,
@@ -171,7 +171,7 @@ async fn judge_by(evaluator: &GitEvaluator, old: &str, new: &str) -> Result<Repo
     evaluator.evaluate(&case).await
 }
 
-async fn expect_approval(evaluator: &GitEvaluator, old: &str, new: &str) {
+pub(super) async fn expect_approval(evaluator: &GitEvaluator, old: &str, new: &str) {
     let report = judge_by(evaluator, old, new).await.expect("looked");
     assert_eq!(report.against, [""; 0]);
 }
