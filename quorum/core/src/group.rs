@@ -3,6 +3,7 @@
 //! Callers must check signatures and epochs of a record first. Then only a verifier of the roster
 //! can supply bytes for the arithmetic here.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use curve25519_dalek::Scalar;
@@ -41,11 +42,27 @@ pub(crate) fn group_key(key: &VerifyingKey) -> Result<PublicKey, NotOfTheGroup> 
     bytes.try_into().map(PublicKey).map_err(|_| NotOfTheGroup)
 }
 
+thread_local! {
+    /// The package that this thread has decoded last. The check of each point takes as long as a signature check, and all
+    /// ballots have the same package.
+    static DECODED: RefCell<Option<(PublicKeyPackageV1, PublicKeyPackage)>> = const { RefCell::new(None) };
+}
+
 /// The public key package of a record. It must have exactly the four members. The threshold is
 /// three.
 pub(crate) fn public_key_package(
     record: &PublicKeyPackageV1,
 ) -> Result<PublicKeyPackage, NotOfTheGroup> {
+    DECODED.with_borrow_mut(|last| match last {
+        Some((known, package)) if known == record => Ok(package.clone()),
+        _ => Ok(last
+            .insert((record.clone(), decode_package(record)?))
+            .1
+            .clone()),
+    })
+}
+
+fn decode_package(record: &PublicKeyPackageV1) -> Result<PublicKeyPackage, NotOfTheGroup> {
     let numbers: Vec<u16> = record
         .verifying_shares
         .iter()
