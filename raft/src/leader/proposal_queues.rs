@@ -41,7 +41,7 @@ const IN_FLIGHT_MAX: usize = 1;
 /// Most client commands in one entry. A RED waits for the entry before it, and each command prolongs
 /// that entry by some 30 microseconds. Fewer commands would make all of them slower, because each
 /// entry also costs fsyncs, messages and a signed head.
-const CLIENT_COMMANDS_MAX: usize = 128;
+const CLIENT_COMMANDS_MAX: usize = 64;
 
 /// The class of a command. It determines order and admission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -27,7 +27,9 @@ impl AppliedEntry {
     pub(crate) fn new(entry: EntryId, mut outcomes: Vec<Outcome>, leaves: Range<u64>) -> Self {
         let positions = leaf_positions(leaves.start, &outcomes);
         for outcome in &mut outcomes {
-            outcome.events = Vec::new();
+            std::mem::take(&mut outcome.events)
+                .iter()
+                .for_each(log_latch);
         }
         Self {
             entry,
@@ -35,6 +37,12 @@ impl AppliedEntry {
             positions,
             size: leaves.end,
         }
+    }
+}
+
+fn log_latch(event: &Event) {
+    if let Event::RedLatched(receipt, ..) = event {
+        tracing::warn!(outbox_epoch = %receipt.sentinel_outbox_epoch, latch = %receipt.latch_epoch, "RED latched");
     }
 }
 

@@ -284,7 +284,7 @@ fn the_last_client_soon_stops_waiting_for_the_others() {
         assert_eq!(next_entry_after(&queues, 0), 1);
         timeouts += 1;
     }
-    assert_eq!(timeouts, 5);
+    assert_eq!(timeouts, CLIENT_COMMANDS_MAX.ilog2() - 2);
 }
 
 #[test]
