@@ -6,7 +6,8 @@
 mod shell;
 
 /// Threads of a node often free what another thread has allocated, and the allocator of the C
-/// library is slow at that. RocksDB still uses that one.
+/// library is slow at that. It also keeps much of what RocksDB has freed, so mimalloc
+/// replaces `malloc` as well.
 #[cfg(not(madsim))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
