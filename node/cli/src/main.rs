@@ -215,9 +215,14 @@ enum Command {
 
 /// Reads the command line. Ends the process for `--help` and for invalid arguments.
 fn arguments() -> Arguments {
-    let mut command = command();
-    let matches = command.try_get_matches_from_mut(std::env::args_os());
-    let matches = matches.unwrap_or_else(|error| refuse(&error));
+    let parse = |mut command: clap::Command| {
+        Ok((
+            command.try_get_matches_from_mut(std::env::args_os())?,
+            command,
+        ))
+    };
+    let parsed = parse(quick_command()).or_else(|_: clap::Error| parse(command()));
+    let (matches, mut command) = parsed.unwrap_or_else(|error| refuse(&error));
     // A variable gives way to an option. Two options contradict each other.
     let is_option = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
     if is_option("config") && is_option("dir") {
@@ -231,6 +236,18 @@ fn arguments() -> Arguments {
         }
         Err(error) => refuse(&error.format(&mut command)),
     }
+}
+
+/// Accepts the same as [`command`], or less, and lacks the list of commands in `--help`. One landing starts this program
+/// nine times, and building the whole command line would take most of each start.
+fn quick_command() -> clap::Command {
+    #[cfg(feature = "host")]
+    if std::env::args_os().nth(1).is_some_and(|it| it == "gate") {
+        let gate = redlatch_hooks::GateCommand::augment_subcommands(clap::Command::new("gate"));
+        let command = <Common as clap::Args>::augment_args(clap::Command::new("redlatch"));
+        return pasted::accept_pasted_ids(command.subcommand(gate.subcommand_required(true)));
+    }
+    pasted::accept_pasted_ids(Arguments::command())
 }
 
 /// The whole command line of the tool.

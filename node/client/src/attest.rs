@@ -6,12 +6,12 @@
 //!                          signed receipt ◀── runner's key ◀────────────┘
 //! ```
 //!
-//! The new clone contains only this commit: no hooks, filters, submodules or other refs. Its files are byte for byte
-//! those of the commit. The command is not sandboxed: it runs with all rights of the caller. So runners need hosts of
-//! their own.
+//! The new clone has no hooks, filters, submodules or refs. Its files are byte for byte those of the commit. The command
+//! is not sandboxed: it runs with all rights of the caller. So runners need hosts of their own.
 
 pub(crate) mod checkout;
 mod children;
+mod history;
 pub(crate) mod isolated;
 mod pipes;
 mod shell;
@@ -330,7 +330,7 @@ pub(crate) async fn check(
     let log = log.unwrap_or_else(|| work.join("log"));
     let run = async {
         let script = Script::new(&arguments.command, &work.join("pipes"))?;
-        let git = checkout::fetched(work, &arguments.repo, &id, format, reporter)?;
+        let git = checkout::fetched(work, &arguments.repo, &id, format, None, reporter)?;
         if let Some(reason) = lacks(&git, &id, landed) {
             let run = Run::prevented(reason);
             file::replace_file(&log, &run.log, Access::Public)?;

@@ -5,7 +5,7 @@ use redlatch_types::records::ORGANISM_REALM;
 
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, usage};
-use crate::git::Git;
+use crate::git::{Git, listed_refs};
 use crate::in_force::{InForce, repository_at};
 
 /// A gated repository.
@@ -100,7 +100,8 @@ pub(crate) fn url(git: &Git, address: &str) -> String {
     expanded.unwrap_or_else(|_| address.to_owned())
 }
 
-/// The protected branch that the current one follows, or else the default branch of the repository.
+/// The protected branch that the current one follows, or else the default branch of the repository. Returns its name,
+/// and its head if it has one.
 ///
 /// # Errors
 /// [`Failure`] if the repository cannot be read, or has no default branch.
@@ -108,18 +109,21 @@ pub(crate) fn branch(
     git: &Git,
     address: &str,
     is_target: impl Fn(&str) -> bool,
-) -> Result<String, Failure> {
+) -> Result<(String, Option<Vec<u8>>), Failure> {
     let arguments = ["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
     let followed = upstream(git, "remoteref").filter(|it| is_target(it));
     let listed = git
         .for_remote()
         .line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;
     // The clone may follow a branch that only another remote has.
-    let exists = |name: &String| listed.lines().any(|it| it.ends_with(&format!("\t{name}")));
+    let mut heads = listed_refs(listed.as_bytes());
     let default = listed
         .lines()
         .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
-    let found = followed.filter(exists).or(default.map(str::to_owned));
+    let followed = followed
+        .and_then(|it| heads.remove_entry(&it))
+        .map(|(name, head)| (name, Some(head)));
+    let found = followed.or(default.map(|it| (it.to_owned(), heads.remove("HEAD"))));
     found.ok_or_else(|| {
         usage("the repository has no default branch yet")
             .hint("name the branch with --ref, such as --ref main")
@@ -128,11 +132,7 @@ pub(crate) fn branch(
 
 /// A field of the upstream of the current branch.
 fn upstream(git: &Git, field: &str) -> Option<String> {
-    let branch = git.line(&["symbolic-ref", "--quiet", "HEAD"]).ok()?;
-    let value = git.line(&[
-        "for-each-ref",
-        &format!("--format=%(upstream:{field})"),
-        &branch,
-    ]);
-    value.ok().filter(|it| !it.is_empty())
+    let format = format!("--format=%(if)%(HEAD)%(then)%(upstream:{field})%(end)");
+    let listed = git.line(&["for-each-ref", &format, "refs/heads/"]).ok()?;
+    listed.lines().find(|it| !it.is_empty()).map(str::to_owned)
 }

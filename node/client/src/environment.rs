@@ -3,6 +3,7 @@
 //! depend on them.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -27,4 +28,34 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),
     }
+}
+
+/// Runs two pieces of blocking work at the same time. Most calls of git take no longer than the start of its process.
+pub fn together<A, B: Send>(
+    first: impl FnOnce() -> A,
+    second: impl FnOnce() -> B + Send,
+) -> (A, B) {
+    blocking(|| {
+        std::thread::scope(|scope| {
+            let second = scope.spawn(second);
+            (
+                first(),
+                second
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            )
+        })
+    })
+}
+
+/// The path of a program in the PATH, or else its name. Without a path, the standard library copies this whole process
+/// to start a program with other variables.
+pub(crate) fn program(name: &str) -> PathBuf {
+    let folders = variable("PATH").unwrap_or_default();
+    let mut paths = std::env::split_paths(&folders).map(|it| it.join(name));
+    let found = paths
+        .find(|it| it.is_file() && rustix::fs::access(it, rustix::fs::Access::EXEC_OK).is_ok());
+    found
+        .filter(|it| it.is_absolute())
+        .unwrap_or_else(|| name.into())
 }

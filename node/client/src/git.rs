@@ -279,11 +279,11 @@ impl Git {
     }
 
     fn command<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Command {
-        let mut command = Command::new(if self.time_limit.is_some() {
+        let mut command = Command::new(environment::program(if self.time_limit.is_some() {
             "timeout"
         } else {
             "git"
-        });
+        }));
         if let Some(limit) = self.time_limit {
             command.args(["-s", "KILL", &limit.as_secs_f64().to_string(), "git"]);
         }
@@ -497,6 +497,33 @@ impl Git {
         }
     }
 
+    /// Like [`Git::format`], [`Git::resolve`] and [`Git::commit`] together, in one call of git.
+    ///
+    /// # Errors
+    /// [`GitError::NoCommit`], [`GitError::NotItself`].
+    pub fn named_commit(&self, name: &str) -> Result<(ObjectId, ObjectFormat), GitError> {
+        let missing = || GitError::NoCommit(name.chars().take(80).collect());
+        if name.contains(['\n', '\0']) {
+            return Err(missing());
+        }
+        let read = self.run_with_input(
+            &["cat-file", "--batch=%(objectname)"],
+            format!("{name}^{{commit}}\n").as_bytes(),
+        );
+        // Git also fails for some names, such as `@{u}` without an upstream.
+        let found = read.or_else(|error| self.resolve(name, self.format()?).and(Err(error)))?;
+        let mut parts = found.splitn(2, |byte| *byte == b'\n');
+        let id = parts
+            .next()
+            .and_then(|it| ObjectId::of_bytes(&hex::decode(it).ok()?));
+        let (id, format) = id.ok_or_else(missing)?;
+        let content = parts.next().and_then(|it| it.strip_suffix(b"\n"));
+        match content.and_then(|it| format.id_of("commit", it)).as_deref() == Some(id.bytes()) {
+            true => Ok((id, format)),
+            false => Err(GitError::NotItself(id.to_string())),
+        }
+    }
+
     /// Whether `new` has a submodule entry that `old` does not have. Reads only the trees that differ.
     ///
     /// # Errors
@@ -599,6 +626,41 @@ impl From<GitError> for GateError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_a_commit_by_name_in_both_formats_and_refuses_other_names() {
+        for format in [ObjectFormat::Sha1, ObjectFormat::Sha256] {
+            let folder = tempfile::tempdir().expect("a folder");
+            let git = Git::init(folder.path(), format).expect("a repository");
+            let commit = [
+                "-c",
+                "user.name=a",
+                "-c",
+                "user.email=a@b",
+                "commit",
+                "--allow-empty",
+                "-m",
+                "a b",
+            ];
+            git.run(&commit).expect("a commit");
+            let head = git.resolve("HEAD", format).expect("a head");
+            assert_eq!(git.named_commit("HEAD").expect("a commit"), (head, format));
+            for name in [
+                "",
+                "other",
+                "@{u}",
+                "HEAD@{9}",
+                "HEAD^{tree}",
+                "HEAD\nHEAD",
+                "--all",
+            ] {
+                assert!(
+                    matches!(git.named_commit(name), Err(GitError::NoCommit(_))),
+                    "{name}"
+                );
+            }
+        }
+    }
 
     #[tokio::test]
     async fn limits_the_output_and_the_time_of_a_call() {

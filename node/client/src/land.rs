@@ -37,6 +37,7 @@ use crate::answer::{Decimal, Landed};
 use crate::client::request::Request;
 use crate::client::{Client, Signer, TIME_LIMIT_MAX};
 use crate::clone::{self, Remote};
+use crate::environment::together;
 use crate::failure::{Failure, Unsuccessful, refused, usage};
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::in_force::InForce;
@@ -45,7 +46,7 @@ use crate::intent::watch::{CommitLeaf, Watch};
 use crate::mission;
 use crate::progress::Progress;
 use crate::push;
-use crate::push::Stored;
+use crate::push::{Seal, Stored};
 use decision::{Proposer, accepted_intent};
 use evidence::Evidence;
 
@@ -147,6 +148,15 @@ struct Plan<'a> {
     pull_request: Option<PullRequestV1>,
 }
 
+/// What the clone and its remote say about a landing.
+struct Resolved {
+    commit: ObjectId,
+    format: ObjectFormat,
+    pull_request: Option<PullRequestV1>,
+    /// The head of the branch, if the search for the branch has shown it.
+    listed_head: Option<Vec<u8>>,
+}
+
 /// Where a landing starts.
 enum Start {
     /// With a new intent, on this version of the branch in the journal. If the version changes before COMMIT, the
@@ -179,13 +189,10 @@ async fn land(
         let started = Monotonic::now();
         let (signer, in_force) = client.signer().await?;
         let circumstances = Circumstances::of(&client, &in_force).await?;
-        let (commit, pull_request) = complete(&mut arguments, &client, &signer, &in_force)?;
+        let resolved = complete(&mut arguments, &client, &signer, &in_force)?;
         let mut is_new = true;
         let attempted = async {
-            let plan = Plan {
-                pull_request,
-                ..plan(&arguments, commit, &client, &signer, &in_force).await?
-            };
+            let plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
             is_new = matches!(plan.start, Start::Freeze(..));
             attempt(&client, &signer, &in_force, plan).await
         };
@@ -221,16 +228,16 @@ async fn land(
 }
 
 /// Fills in what the clone says, and rebases the commit if that is asked for. A name such as HEAD becomes an id, because
-/// it may mean another commit later. Returns the commit, and the pull request if the landing is for one.
+/// it may mean another commit later.
 fn complete(
     arguments: &mut Land,
     client: &Client,
     signer: &Signer,
     in_force: &InForce,
-) -> Result<((ObjectId, ObjectFormat), Option<PullRequestV1>), Failure> {
+) -> Result<Resolved, Failure> {
     let git = Git::in_folder(&arguments.source);
-    let format = git.format().map_err(no_source)?;
-    let mut commit = git.resolve(&arguments.commit, format)?;
+    let (named, format) = git.named_commit(&arguments.commit).map_err(no_source)?;
+    let (mut commit, mut listed_head) = (named.clone(), None);
     let remote = Remote::find(
         client,
         (signer, in_force),
@@ -241,7 +248,7 @@ fn complete(
     if arguments.reference.is_empty() {
         let protection = in_force.constitution.protection_of(&remote.name);
         let is_target = |it: &str| arguments.pull_request.is_none() && protection.covers(it);
-        arguments.reference = clone::branch(&git, &remote.address, is_target)?;
+        (arguments.reference, listed_head) = clone::branch(&git, &remote.address, is_target)?;
     }
     let mut pull_request = None;
     if let Some(number) = arguments.pull_request {
@@ -271,9 +278,17 @@ fn complete(
             commit = rebased;
         }
     }
+    if commit != named {
+        git.commit(&commit, format)?;
+    }
     arguments.commit = commit.to_string();
     (arguments.repository, arguments.repo) = (Some(remote.name), remote.address);
-    Ok(((commit, format), pull_request))
+    Ok(Resolved {
+        commit,
+        format,
+        pull_request,
+        listed_head,
+    })
 }
 
 /// Gets one intent decided, and pushes its commit.
@@ -285,15 +300,18 @@ async fn attempt(
 ) -> Result<(Landed, Option<Failure>), Failure> {
     let branch = plan.land.resource.clone();
     client.report(Progress::Landing(plan.commit.to_string(), branch));
-    client.report(Progress::CandidatePushed(
-        push_candidate(client, signer, &plan).await?,
-    ));
     let is_new = matches!(plan.start, Start::Freeze(..));
-    if is_new {
-        branch::check_moves_forward(&plan)?;
-    }
-    // The forge has the files of a pull request already.
-    if plan.pull_request.is_none() {
+    let inspect = || {
+        if is_new {
+            branch::check_moves_forward(&plan)?;
+        }
+        // The forge has the files of a pull request already.
+        Ok::<_, Failure>(plan.pull_request.is_none() && lfs::may_add_content(&plan)?)
+    };
+    let scope = *client.signed_status().await?.scope();
+    let (pushed, may_add_lfs) = together(|| push_candidate(&plan, (signer, scope)), inspect);
+    client.report(Progress::CandidatePushed(pushed?));
+    if may_add_lfs? {
         lfs::upload(client, &plan)?;
     }
     let mut checked = match is_new {
@@ -303,7 +321,7 @@ async fn attempt(
     if !checked.evidence.is_empty() {
         // The gate may have removed a ref that nothing named during the checks.
         plan.evidence.append(&mut checked.evidence);
-        push_candidate(client, signer, &plan).await?;
+        push_candidate(&plan, (signer, *client.signed_status().await?.scope()))?;
     }
     let plan = &plan;
     let proposer = Proposer {
@@ -344,13 +362,17 @@ async fn attempt(
 /// Checks the source repository, the journal and the branch.
 async fn plan<'a>(
     arguments: &'a Land,
-    (commit, format): (ObjectId, ObjectFormat),
+    Resolved {
+        commit,
+        format,
+        pull_request,
+        listed_head,
+    }: Resolved,
     client: &Client,
     signer: &Signer,
     in_force: &InForce,
 ) -> Result<Plan<'a>, Failure> {
     let git = Git::in_folder(&arguments.source);
-    git.commit(&commit, format)?;
     let resource = GitRef {
         repository: arguments
             .repository
@@ -376,8 +398,9 @@ async fn plan<'a>(
         if let Some(mission) = arguments.mission {
             mission::check_landing(client, mission, arguments.step, resource.id()).await?;
         }
-        let (old, store_version) =
-            branch::state(client, &git, &arguments.repo, &resource, format).await?;
+        let read_head =
+            || push::remote_head(&git, &arguments.repo, resource.reference.as_str(), format);
+        let (old, store_version) = branch::state(client, &resource, listed_head, read_head).await?;
         let land = LandPayload {
             resource,
             old: Bytes(old),
@@ -394,7 +417,7 @@ async fn plan<'a>(
         format,
         remote: &arguments.repo,
         waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
-        pull_request: None,
+        pull_request,
         land,
         commit,
         evidence,
@@ -417,12 +440,7 @@ fn no_source(error: GitError) -> Failure {
 }
 
 /// Pushes the candidate and its evidence to the gate, signed by this subject. Returns the candidate's ref.
-async fn push_candidate(
-    client: &Client,
-    signer: &Signer,
-    plan: &Plan<'_>,
-) -> Result<String, Failure> {
-    let scope = *client.signed_status().await?.scope();
+fn push_candidate(plan: &Plan<'_>, seal: Seal<'_>) -> Result<String, Failure> {
     let remote = Remote {
         name: plan.land.resource.repository.clone(),
         address: plan.remote.to_owned(),
@@ -431,7 +449,7 @@ async fn push_candidate(
     for evidence in &plan.evidence {
         refs.push(Stored::blob(&plan.git, EVIDENCE, &evidence.bytes)?);
     }
-    push::store(&plan.git, &remote, &refs, (signer, scope))?;
+    push::store(&plan.git, &remote, &refs, seal)?;
     Ok(refs.swap_remove(0).reference)
 }
 

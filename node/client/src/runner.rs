@@ -153,10 +153,8 @@ impl Client {
             let (signer, _) = client.signer().await?;
             let scope = *client.signed_status().await?.scope();
             let envelope = signer.seal(scope, &receipt);
-            workspace.push_log(&log, (&signer, scope))?;
-            if verdict == GateVerdict::Passed {
-                workspace.push_receipt(&envelope, (&signer, scope))?;
-            }
+            let passed = Some(&envelope).filter(|_| verdict == GateVerdict::Passed);
+            workspace.push(&log, passed, (&signer, scope))?;
             match client
                 .submit(&RawCommand::ReportCheck(envelope))
                 .await?

@@ -96,11 +96,13 @@ async fn judge(
         }
         Push::Evidence(blob, digest, client) => {
             check_client(configured, &client, &blob, &EVIDENCE_SENDERS).await?;
-            repository.check_blob(&blob, &digest, EVIDENCE_BYTES_MAX)
+            repository
+                .check_blob(&blob, &digest, EVIDENCE_BYTES_MAX)
+                .await
         }
         Push::Log(blob, digest, client) => {
             check_client(configured, &client, &blob, &[ActorKind::Runner]).await?;
-            repository.check_blob(&blob, &digest, LOG_BYTES_MAX)
+            repository.check_blob(&blob, &digest, LOG_BYTES_MAX).await
         }
         Push::Landing(landing, intent) => {
             land(configured, repository, &landing, intent, possible_holds).await
@@ -182,8 +184,11 @@ async fn land(
     repository
         .check_commit(landing.old.as_ref(), &landing.new, &configured.gate)
         .await?;
-    check_head(repository, &requested_move)?;
-    repository.check_fast_forward(landing)?;
+    let (head, fast_forward) = environment::together(
+        || check_head(repository, &requested_move),
+        || repository.check_fast_forward(landing),
+    );
+    head.and(fast_forward)?;
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
     let permit = configured.gate.permit(&requested_move, intent).await;
     let permit = permit.map_err(|error| possible_holds.explain(error))?;

@@ -4,9 +4,10 @@ use std::ffi::OsString;
 use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fs, io};
 
-use redlatch_client::environment;
+use redlatch_client::environment::{self, together};
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
 use redlatch_gate::push::BRANCHES;
 use redlatch_gate::rules::settle::Pusher;
@@ -36,6 +37,9 @@ const UNSAFE_FILES: [(&str, &str); 6] = [
 
 /// Most branches with whose submodules a candidate is compared.
 const COMPARED_BRANCHES_MAX: usize = 64;
+
+/// How long git may take to read evidence or a log.
+const BLOB_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Variables that git sets for a hook, mainly about the location of received objects.
 #[derive(Clone, Debug, Default)]
@@ -85,17 +89,15 @@ impl Repository {
         let folder = absolute(folder)?;
         refuse_unsafe_files(&folder)?;
         let git = Git::of_directory(&folder);
-        let format = match git
-            .line(&["rev-parse", "--is-bare-repository", "--show-object-format"])?
-            .split_once('\n')
-        {
+        let (kind, replaced) = together(
+            || git.line(&["rev-parse", "--is-bare-repository", "--show-object-format"]),
+            || git.run(&["for-each-ref", "--count=1", "refs/replace/"]),
+        );
+        let format = match kind?.split_once('\n') {
             Some(("true", format)) => ObjectFormat::of_name(format)?,
             _ => return Err(Refused::UnsafeRepository("a work tree").into()),
         };
-        if !git
-            .run(&["for-each-ref", "--count=1", "refs/replace/"])?
-            .is_empty()
-        {
+        if !replaced?.is_empty() {
             return Err(Refused::UnsafeRepository("refs/replace/").into());
         }
         Ok(Repository {
@@ -143,8 +145,12 @@ impl Repository {
         new: &ObjectId,
         gate: &Gate,
     ) -> Result<(), GateError> {
-        self.git.commit(new, self.format)?;
-        if self.git.changes_gitlinks(old, new)?
+        let (commit, changes_gitlinks) = together(
+            || self.git.commit(new, self.format),
+            || self.git.changes_gitlinks(old, new),
+        );
+        commit?;
+        if changes_gitlinks?
             && !gate
                 .protections()
                 .await?
@@ -222,17 +228,20 @@ impl Repository {
     ///
     /// # Errors
     /// [`GateError`].
-    pub(crate) fn check_blob(
+    pub(crate) async fn check_blob(
         &self,
         id: &ObjectId,
         digest: &Digest,
         bytes_max: u64,
     ) -> Result<(), GateError> {
-        let size = self.git.line(&["cat-file", "-s", &id.to_string()])?;
-        if size.parse::<u64>().map_or(true, |size| size > bytes_max) {
+        let read = ["cat-file", "blob", &id.to_string()];
+        let (bytes, is_too_large) = self
+            .git
+            .run_limited(&read, bytes_max + 1, BLOB_TIMEOUT)
+            .await?;
+        if is_too_large {
             return Err(Refused::EvidenceName.into());
         }
-        let bytes = self.git.run(&["cat-file", "blob", &id.to_string()])?;
         if self.format.id_of("blob", &bytes).as_deref() != Some(id.bytes()) {
             return Err(GitError::NotItself(id.to_string()).into());
         }
@@ -322,9 +331,9 @@ impl redlatch_gate::Repository for Repository {
             return Pusher::MayStillMove;
         }
         // Keep this order: a push that passed the last hook holds the lock until the ref has moved.
-        let cannot_move_ref = installed::has_transaction_hook(&self.folder)
-            && pass::is_expired(&self.folder, id)
-            && !self.is_locked(reference);
+        let cannot_move_ref = pass::is_expired(&self.folder, id)
+            && !self.is_locked(reference)
+            && installed::has_transaction_hook(&self.folder);
         if cannot_move_ref {
             Pusher::Gone
         } else {

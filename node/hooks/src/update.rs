@@ -98,8 +98,8 @@ fn update(line: &str, format: ObjectFormat) -> Result<Update, Refused> {
     })
 }
 
-/// Finds out what a push asks for. It may create several refs of candidates and evidence, each with its own statement.
-/// Any other push changes one ref. The push is accepted or refused as a whole.
+/// Finds out what a push asks for. It may create several refs of candidates, evidence and logs, each with its own
+/// statement. Any other push changes one ref. The push is accepted or refused as a whole.
 ///
 /// # Errors
 /// [`Refused`] with the first reason.
@@ -109,7 +109,7 @@ pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<P
         .filter(|it| it.starts_with(CANDIDATE_OPTION))
         .collect();
     let is_stored = |it: &Update| {
-        [CANDIDATES, EVIDENCE]
+        [CANDIDATES, EVIDENCE, LOGS]
             .iter()
             .any(|kind| it.reference.as_str().starts_with(kind))
     };

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use redlatch_client::runner::ProvenJob;
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
-use redlatch_link::world;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::GateVerdict;
 use redlatch_types::{Digest, MissionNumber};
@@ -59,6 +59,7 @@ impl ClientWorker {
     }
 
     async fn check(&self, key: Vec<u8>) -> Result<bool, Failure> {
+        let begun = Monotonic::now();
         let proven = self.client.proven_job(key).await?;
         let check = &proven.job.check;
         let verdict = within(
@@ -66,7 +67,8 @@ impl ClientWorker {
             self.client.run_check(&proven, &self.sandbox),
         )
         .await?;
-        tracing::info!(repository = %check.repository, check = %check.name, %verdict, "reported a check");
+        let microseconds = begun.elapsed().as_micros();
+        tracing::info!(repository = %check.repository, check = %check.name, %verdict, microseconds, "reported a check");
         if verdict == GateVerdict::Passed && self.config.sandbox.cache {
             self.passed().insert(check.digest(), proven);
         }

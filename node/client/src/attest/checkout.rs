@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::fmt::Display;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -15,6 +16,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 
 use super::failed;
+use super::history::History;
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::{self, Git, GitError, ObjectFormat, ObjectId};
@@ -41,7 +43,7 @@ struct Content {
 type Files = BTreeMap<Vec<u8>, Content>;
 
 /// Fetches a commit from `source` into a new clone below `work`. Git checks the received objects, and the commit is
-/// hashed here again.
+/// hashed here again. With a `history`, only what that lacks is fetched.
 ///
 /// # Errors
 /// [`Failure`] with git's reason.
@@ -50,6 +52,7 @@ pub(super) fn fetched(
     source: &str,
     id: &ObjectId,
     format: ObjectFormat,
+    history: Option<&History>,
     reporter: &Reporter,
 ) -> Result<Git, Failure> {
     let tree = work.join("tree");
@@ -57,7 +60,11 @@ pub(super) fn fetched(
         fs::create_dir(work.join(name)).map_err(|error| failed("make a folder", &error))?;
     }
     let git = Git::init(&tree, format)?;
-    fetch(&tree, source, id, reporter)?;
+    let fetch = || fetch(&tree, source, id, reporter);
+    match history {
+        Some(history) => history.seed_and_fetch(&git, fetch)?,
+        None => fetch()?,
+    }
     git.commit(id, format)?;
     Ok(git)
 }
@@ -97,11 +104,12 @@ pub(super) fn remove(work: &Path, reporter: &Reporter) {
     }
 }
 
-/// Fetches the commit. Runs in the caller's folder, because relative paths in the caller's git settings start there.
+/// Fetches a commit, or what a refspec names. Runs in the caller's folder, because relative paths in the caller's git
+/// settings start there.
 pub(crate) fn fetch(
     tree: &Path,
     source: &str,
-    id: &ObjectId,
+    id: &impl Display,
     reporter: &Reporter,
 ) -> Result<(), Failure> {
     let folder = Path::new(source).canonicalize().ok();
@@ -161,7 +169,14 @@ fn check_out_unchanged(git: &Git, tree: &Path, id: &ObjectId) -> Result<(), Fail
     let attributes = folder.join("attributes");
     fs::create_dir_all(&folder).map_err(|error| failed("make a folder", &error))?;
     file::replace_file(&attributes, NO_CONVERSION.as_bytes(), Access::Private)?;
-    git.run(&["checkout", "-q", "--detach", &id.to_string()])?;
+    git.run(&[
+        "-c",
+        "checkout.workers=0",
+        "checkout",
+        "-q",
+        "--detach",
+        &id.to_string(),
+    ])?;
     fs::remove_file(&attributes).map_err(|error| failed("remove the clone's attributes", &error))
 }
 

@@ -11,6 +11,7 @@ use redlatch_types::records::{GateReceiptV1, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use tempfile::TempDir;
 
+use super::history::History;
 use super::{Attest, CommandEnd, Run, checkout, failed, findings, lacks, receipt, source};
 use crate::clone::Remote;
 use crate::failure::{Failure, usage};
@@ -103,6 +104,7 @@ impl<'a> Workspace<'a> {
             &attest.repo,
             &id,
             format,
+            Some(&History::of(sandbox.folder(), &attest.repo, format)),
             &Reporter::default(),
         )
         .err();
@@ -251,23 +253,17 @@ impl<'a> Workspace<'a> {
         Ok((receipt, run.log))
     }
 
-    /// Pushes a log to the gate.
-    pub(crate) fn push_log(&self, log: &[u8], seal: Seal<'_>) -> Result<(), Failure> {
-        push::store(
-            &self.git,
-            &self.remote,
-            &[Stored::blob(&self.git, LOGS, log)?],
-            seal,
-        )
-    }
-
-    /// Pushes a receipt to the gate, from which verifiers fetch it.
-    pub(crate) fn push_receipt(&self, receipt: &Envelope, seal: Seal<'_>) -> Result<(), Failure> {
-        push::store(
-            &self.git,
-            &self.remote,
-            &[Stored::blob(&self.git, EVIDENCE, &receipt.to_canonical())?],
-            seal,
-        )
+    /// Pushes a log to the gate, and with it the receipt that verifiers are to fetch there.
+    pub(crate) fn push(
+        &self,
+        log: &[u8],
+        receipt: Option<&Envelope>,
+        seal: Seal<'_>,
+    ) -> Result<(), Failure> {
+        let mut refs = vec![Stored::blob(&self.git, LOGS, log)?];
+        if let Some(receipt) = receipt {
+            refs.push(Stored::blob(&self.git, EVIDENCE, &receipt.to_canonical())?);
+        }
+        push::store(&self.git, &self.remote, &refs, seal)
     }
 }

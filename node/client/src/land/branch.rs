@@ -9,10 +9,9 @@ use redlatch_types::records::{GitRef, TAGS, Text};
 use super::Plan;
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::git::{self, Git, ObjectFormat, ObjectId};
+use crate::git::{self, Git, ObjectId};
 use crate::intent::cause::{ALREADY_LANDED, BRANCH_MOVED, Cause};
 use crate::progress::Progress;
-use crate::push;
 
 /// A part of the cause if journal and repository disagree, as they do for a moment during each landing.
 const IN_THE_JOURNAL: &str = "in the journal, but";
@@ -33,25 +32,34 @@ pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
         .iter()
         .find_map(|it| name.as_str().strip_prefix(it));
     let is_branch = short.is_some_and(|it| it != "HEAD" && !it.split('/').any(is_like_an_id))
-        && git.run(&["check-ref-format", name.as_str()]).is_ok();
+        && (is_plain(name.as_str()) || git.run(&["check-ref-format", name.as_str()]).is_ok());
     match is_branch {
         true => Ok(name),
         false => Err(usage(format!("{typed:?} is not the name of a branch"))),
     }
 }
 
-/// The current head of the branch, and its version in the journal.
+/// Whether a name has no character about which git has rules.
+fn is_plain(name: &str) -> bool {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
+    name.split('/')
+        .all(|part| !part.is_empty() && part.chars().all(is_plain))
+}
+
+/// The current head of the branch, and its version in the journal. A head that was listed earlier saves `read_head` if
+/// the journal has the same one.
 pub(super) async fn state(
     client: &Client,
-    git: &Git,
-    remote: &str,
     branch: &GitRef,
-    format: ObjectFormat,
+    listed_head: Option<Vec<u8>>,
+    read_head: impl FnOnce() -> Result<Option<ObjectId>, Failure>,
 ) -> Result<(Vec<u8>, u64), Failure> {
     let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
     let state = state.await?;
-    let current_head = push::remote_head(git, remote, branch.reference.as_str(), format)?;
-    let head = head(&state, current_head.as_ref(), &branch.reference)?;
+    let head = match listed_head.filter(|it| state.head.as_ref() == Some(it)) {
+        Some(head) => head,
+        None => head(&state, read_head()?.as_ref(), &branch.reference)?,
+    };
     if state.reserved_by.is_some() {
         // Otherwise only PREPARE would show it.
         client.report(Progress::BranchReserved);
@@ -114,8 +122,9 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
         .failure()
         .hint("choose another name"));
     }
-    let has_head = git.resolve(&head.to_string(), plan.format).is_ok();
-    if has_head && git.is_ancestor(&head, commit)? {
+    let is_based = git.is_ancestor(&head, commit);
+    let has_head = is_based.is_ok() || git.resolve(&head.to_string(), plan.format).is_ok();
+    if has_head && is_based? {
         return Ok(());
     }
     if has_head && git.is_ancestor(commit, &head)? {

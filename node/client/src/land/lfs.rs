@@ -25,6 +25,12 @@ const IDS_PER_CALL: usize = 512;
 /// Git LFS finds the server of a path only if a remote has that path. The remote exists only for the call.
 const REMOTE: &str = "redlatch-land";
 
+/// Whether [`upload`] may have work. Most landings have no pointer, and the clone alone shows that.
+pub(super) fn may_add_content(plan: &Plan<'_>) -> Result<bool, GitError> {
+    let old = hex::encode(&plan.land.old.0);
+    Ok(old.is_empty() || !pointers(plan, [old.as_str()].into_iter())?.is_empty())
+}
+
 /// Uploads the content of every pointer that the landing adds to the repository's branches.
 ///
 /// # Errors
@@ -93,11 +99,6 @@ fn failure(plan: &Plan<'_>, error: GitError) -> Failure {
 
 /// The ids of the content that the commit's history has, and no branch of the repository.
 fn new_content(plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
-    let old = hex::encode(&plan.land.old.0);
-    // Most landings have no pointer, and need no list of the branches.
-    if !old.is_empty() && pointers(plan, [old.as_str()].into_iter())?.is_empty() {
-        return Ok(Vec::new());
-    }
     let list = ["ls-remote", "--heads", "--end-of-options", plan.remote];
     let mut branches = plan.git.for_remote().run(&list)?;
     // The source repository may lack the newest heads. It then knows earlier ones.

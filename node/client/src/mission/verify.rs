@@ -306,7 +306,7 @@ impl Verification<'_> {
         let attest = self.attest(repo, &commit)?;
         let workspace = Workspace::fetch(sandbox, &attest)?;
         let (mut receipt, log) = workspace.run(self.landed(), None, Cache::None).await?;
-        workspace.push_log(&log, (&self.signer, client.rosters().scope()))?;
+        workspace.push(&log, None, (&self.signer, client.rosters().scope()))?;
         let found = &mut receipt.verdict_and_findings;
         found.findings.push(Text::lossy(&format!(
             "redlatch check log {}",

@@ -135,7 +135,7 @@ impl Adoption {
             &self.repo,
         )?;
         let reference = match self.reference.as_str() {
-            "" => clone::branch(&git, &remote.address, |_| false)?,
+            "" => clone::branch(&git, &remote.address, |_| false)?.0,
             typed => full_ref(typed),
         };
         let resource = GitRef {

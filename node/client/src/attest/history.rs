@@ -1,0 +1,237 @@
+//! A runner's copy of a repository's default branch. Each new clone begins with its objects, and fetches only the rest.
+//!
+//! Candidates never get into the copy, and a sandbox does not see it. The copy only saves time: if a fetch fails with
+//! it, the copy is deleted and the clone fetches everything.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_link::file::{self, Access};
+use redlatch_types::Digest;
+
+use super::{checkout, failed};
+use crate::environment::blocking;
+use crate::failure::Failure;
+use crate::git::{Git, ObjectFormat};
+use crate::progress::Reporter;
+
+/// The ref of the default branch, in the copy and during a clone's fetch.
+const BRANCH: &str = "refs/redlatch/history";
+
+/// The file that has the head of the copy, or nothing. It is written after each attempt to update the copy.
+const HEAD_FILE: &str = "head";
+
+/// How long a copy is used before it is updated.
+const AGE_MAX: Duration = Duration::from_secs(10 * 60);
+
+/// The copy of one repository.
+pub(super) struct History {
+    folder: PathBuf,
+    source: String,
+    format: ObjectFormat,
+}
+
+impl History {
+    /// The copy of `source` below `parent`. It is created at its first use.
+    pub(super) fn of(parent: &Path, source: &str, format: ObjectFormat) -> History {
+        let name = format!(
+            "history-{}-{}",
+            format.digits(),
+            Digest::of(source.as_bytes())
+        );
+        History {
+            folder: parent.join(name),
+            source: source.to_owned(),
+            format,
+        }
+    }
+
+    /// Gives an empty clone the objects of the default branch, and lets it `fetch`. The clone keeps no ref.
+    pub(super) fn seed_and_fetch(
+        &self,
+        clone: &Git,
+        fetch: impl Fn() -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let Some((lock, head)) = blocking(|| self.open()) else {
+            return fetch();
+        };
+        let objects = |repository: &Path| repository.join(".git/objects");
+        let copied = blocking(|| copy_folder(&objects(&self.folder), &objects(clone.folder())));
+        drop(lock);
+        // With this ref, git neither asks for these objects nor checks them again.
+        if copied.is_ok() && clone.run(&["update-ref", BRANCH, &head]).is_ok() && fetch().is_ok() {
+            return Ok(clone.run(&["update-ref", "-d", BRANCH]).map(drop)?);
+        }
+        fs::remove_dir_all(clone.folder().join(".git"))
+            .map_err(|error| failed("empty the clone", &error))?;
+        Git::init(clone.folder(), self.format)?;
+        fetch()?;
+        // The copy was the cause. A part that stays fails again, and is then deleted again.
+        let _ = fs::remove_dir_all(&self.folder);
+        Ok(())
+    }
+
+    /// Updates the copy if that is due. Returns a lock against updates, and the head. `None` during an update by another
+    /// job, and if there is no copy.
+    fn open(&self) -> Option<(File, String)> {
+        fs::create_dir_all(&self.folder).ok()?;
+        let (lock, head) = (File::open(&self.folder).ok()?, self.folder.join(HEAD_FILE));
+        let age = fs::metadata(&head)
+            .ok()
+            .and_then(|it| it.modified().ok()?.elapsed().ok());
+        if age.is_none_or(|it| it >= AGE_MAX) && lock.try_lock().is_ok() {
+            file::replace_file(
+                &head,
+                self.update().unwrap_or_default().as_bytes(),
+                Access::Private,
+            )
+            .ok()?;
+            lock.unlock().ok()?;
+        }
+        lock.try_lock_shared().ok()?;
+        Some((
+            lock,
+            fs::read_to_string(head).ok().filter(|it| !it.is_empty())?,
+        ))
+    }
+
+    /// Fetches the default branch. Returns its head.
+    fn update(&self) -> Result<String, Failure> {
+        let git = Git::init(&self.folder, self.format)?;
+        checkout::fetch(
+            &self.folder,
+            &self.source,
+            &format!("+HEAD:{BRANCH}"),
+            &Reporter::default(),
+        )?;
+        git.run(&[
+            "-c",
+            "gc.auto=256",
+            "-c",
+            "gc.autoDetach=false",
+            "gc",
+            "--auto",
+            "-q",
+            "--prune=now",
+        ])?;
+        Ok(git.line(&["rev-parse", "--verify", BRANCH])?)
+    }
+}
+
+/// Links would let the account of a command own the files of the copy.
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        match entry.file_type()?.is_dir() {
+            true => copy_folder(&from, &to)?,
+            false => fs::copy(from, to).map(drop)?,
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::git::ObjectId;
+
+    struct Source {
+        folder: tempfile::TempDir,
+        git: Git,
+    }
+
+    impl Source {
+        fn new() -> Source {
+            let folder = tempfile::tempdir().expect("a folder");
+            let git = Git::init(folder.path(), ObjectFormat::Sha1).expect("a repository");
+            Source { folder, git }
+        }
+
+        /// A commit on top of HEAD, to which `reference` then points.
+        fn commit(&self, reference: &str) -> ObjectId {
+            let parent = self.git.line(&["rev-parse", "--verify", "-q", "HEAD"]);
+            let from = parent.map_or(String::new(), |it| format!("from {it}\n"));
+            let input = format!(
+                "commit {reference}\ncommitter a <a@b> 0 +0000\ndata {}\n{reference}\n{from}",
+                reference.len()
+            );
+            self.git
+                .run_with_input(&["fast-import", "--quiet"], input.as_bytes())
+                .expect("a commit");
+            self.git.named_commit(reference).expect("the commit").0
+        }
+
+        fn clone_with(&self, runner: &Path, commit: &ObjectId) -> Git {
+            let source = self.folder.path().to_string_lossy();
+            let work = runner.join(commit.to_string());
+            fs::create_dir(&work).expect("a folder");
+            let history = History::of(runner, &source, ObjectFormat::Sha1);
+            checkout::fetched(
+                &work,
+                &source,
+                commit,
+                ObjectFormat::Sha1,
+                Some(&history),
+                &Reporter::default(),
+            )
+            .expect("a clone")
+        }
+    }
+
+    #[test]
+    fn a_clone_gets_the_default_branch_from_the_copy_and_no_other_candidate() {
+        let (source, runner) = (Source::new(), tempfile::tempdir().expect("a folder"));
+        let unrelated = source.commit("refs/unrelated");
+        let landed = source.commit(
+            &source
+                .git
+                .line(&["symbolic-ref", "HEAD"])
+                .expect("a branch"),
+        );
+        let first = source.commit("refs/first");
+        source.clone_with(runner.path(), &first);
+
+        let clone = source.clone_with(runner.path(), &unrelated);
+        assert!(clone.commit(&landed, ObjectFormat::Sha1).is_ok());
+        assert!(clone.commit(&first, ObjectFormat::Sha1).is_err());
+        assert_eq!(clone.line(&["for-each-ref"]).expect("a list"), "");
+    }
+
+    #[test]
+    fn a_damaged_copy_fails_no_commit() {
+        let (source, runner) = (Source::new(), tempfile::tempdir().expect("a folder"));
+        source.commit(
+            &source
+                .git
+                .line(&["symbolic-ref", "HEAD"])
+                .expect("a branch"),
+        );
+        source.clone_with(runner.path(), &source.commit("refs/first"));
+        let history = History::of(
+            runner.path(),
+            &source.folder.path().to_string_lossy(),
+            ObjectFormat::Sha1,
+        );
+        file::replace_file(
+            &history.folder.join(HEAD_FILE),
+            &[b'1'; 40],
+            Access::Private,
+        )
+        .expect("a file");
+
+        source.clone_with(runner.path(), &source.commit("refs/second"));
+        assert!(!history.folder.exists());
+    }
+
+    #[test]
+    fn a_repository_without_a_default_branch_needs_no_copy() {
+        let (source, runner) = (Source::new(), tempfile::tempdir().expect("a folder"));
+        let commit = source.commit("refs/first");
+        let clone = source.clone_with(runner.path(), &commit);
+        assert!(clone.commit(&commit, ObjectFormat::Sha1).is_ok());
+    }
+}
