@@ -17,14 +17,19 @@ fi
 if [ $# -gt 0 ] && [ "$1" != --record ]; then
     exec "$CARGO_TARGET_DIR/release/redlatch" bench "$@"
 fi
+# A gate refuses a shallow repository.
+source=()
+if [ "$(git -C "$REDLATCH_ROOT" rev-parse --is-shallow-repository 2>/dev/null)" = false ]; then
+    source=(--source "$REDLATCH_ROOT")
+fi
 # The benchmark measures the disk of the current folder.
 cd "$CARGO_TARGET_DIR/release"
 if [ $# -eq 0 ]; then
-    exec ./redlatch bench --beside etcd
+    exec ./redlatch bench --beside etcd "${source[@]}"
 fi
 record="$REDLATCH_ROOT/docs/measured/beside-etcd.json"
 commit="$(git -C "$REDLATCH_ROOT" describe --always --dirty --abbrev=12)"
-result="$(./redlatch -o json bench --beside etcd)"
+result="$(./redlatch -o json bench --beside etcd "${source[@]}")"
 mkdir -p "$(dirname "$record")"
 # One line for each row and each run.
 printf '{"commit":"%s","result":%s}\n' "$commit" "$result" | sed 's/\([[,]\){/\1\n  {/g' >"$record.new"

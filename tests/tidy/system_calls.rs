@@ -57,10 +57,12 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "thread::spawn(",
         with: "",
         // This thread notices that the reader of standard output is gone. It must wait in a
-        // blocking system call. Bubblewrap dies with its thread, so each sandbox has one.
+        // blocking system call. Bubblewrap dies with its thread, so each sandbox has one. A benchmark
+        // lowers the priority of one thread for good.
         allowed_files: &[
             "node/terminal/src/output.rs",
             "node/runner/src/sandbox/mod.rs",
+            "node/lab/src/bench/beside/stop.rs",
         ],
         instead: "redlatch_link::world::spawn: system threads do not exist in the simulated world",
     },

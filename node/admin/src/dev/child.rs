@@ -83,7 +83,8 @@ impl Child {
         self.pid
     }
 
-    pub(crate) fn log(&self) -> &Path {
+    /// The file that has its output.
+    pub fn log(&self) -> &Path {
         &self.log
     }
 

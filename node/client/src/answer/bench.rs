@@ -103,6 +103,12 @@ pub struct GrowthPoint {
     pub verify_memory_bytes: Decimal,
 }
 
+/// `bench repository`: redlatch compared with git.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ComparedRows {
+    pub rows: Vec<ComparedRow>,
+}
+
 /// `bench --beside`: redlatch compared with another system, and with its own targets.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Comparison {

@@ -39,8 +39,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use backup::{ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, VerifiedJournal};
 pub use bench::{
-    Bench, ComparedRow, ComparedRun, Comparison, DecisionTimes, GrowthPoint, GrowthReport, Machine,
-    RecoveryTimes,
+    Bench, ComparedRow, ComparedRows, ComparedRun, Comparison, DecisionTimes, GrowthPoint,
+    GrowthReport, Machine, RecoveryTimes,
 };
 pub use chaos::{
     ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport,
@@ -133,6 +133,7 @@ answers![
     AppliedAct,
     Approved,
     Attested,
+    ComparedRows,
     Comparison,
     Bench,
     ChaosReport,

@@ -255,6 +255,7 @@ structures! {
     ChaosRed { at_ms, scope, aimed_before, latched_before, hold_ms, latch_ms }
     ChaosLeader { at_ms, node, term }
     ChaosLanding { at_ms, took_ms, branch, failure }
+    ComparedRows { rows }
     Comparison { date, build, profile, beside, machine, rows, runs }
     ComparedRow { measure, unit, measured, reference, reference_name, ratio, target, met, command }
     ComparedRun {
@@ -521,7 +522,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 67, "{visited:?}");
+    assert_eq!(visited.len(), 68, "{visited:?}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `redlatch bench --beside etcd`: puts the same load on redlatch and on etcd, and compares redlatch with its targets.
 //!
 //! ```text
+//!   landings and checks beside git
 //!   an own organism, verifiers, sentinel and actuator paused ─┐   for 1, 64 and 256 clients:
 //!   three members of etcd on the same disk                   ─┴─▶ redlatch, etcd, etcd, redlatch ─▶ ratios
 //!   the same with all nine processes awake ─▶ decisions ─▶ REDs ─▶ leaders killed
@@ -10,8 +11,10 @@
 //! has a row with the command that measures it.
 
 mod machine;
-mod rows;
+pub(super) mod rows;
+mod stop;
 
+use std::path::Path;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -24,20 +27,18 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::{Common, Done, output};
 
 use super::etcd::{self, Etcd};
-use super::load::{self, Load, Measured, Operation};
+use super::load::{self, Load, Operation};
 use super::organism::Organism;
-use super::{append, decide, recovery, red};
+use super::{append, decide, recovery, repository};
 use rows::{Target, row};
 
 /// Numbers of clients with which both systems are measured.
 const CLIENTS: [u16; 3] = [1, 64, 256];
 /// The processes that pause while only the journal is measured.
 const PARTIES: [&str; 6] = ["v1", "v2", "v3", "v4", "sentinel", "actuator"];
-/// REDs per second. Two runs raise fewer REDs than an organism allows. Each run measures about 56, which are too few for
-/// a p99, so the longest one counts.
-const REDS_PER_SECOND: f64 = 7.0;
-/// Seconds that the clients for REDs get to connect to a saturated journal.
-const RED_START_S: u32 = 3;
+/// Clients that wait for decisions at the same time.
+const DECIDING_CLIENTS: u16 = 32;
+
 /// How often the leader is killed.
 const KILLS: u32 = 5;
 /// How long the verifiers may take to cosign what the journal has done in earlier runs.
@@ -58,22 +59,24 @@ pub(super) enum System {
     Etcd,
 }
 
-pub(super) async fn run(common: &Common) -> Done {
-    let comparison = compare(common).await?;
+pub(super) async fn run(source: Option<&Path>, common: &Common) -> Done {
+    let comparison = compare(source, common).await?;
     output::print(common.output, &comparison, rows::text)?;
     Ok(0)
 }
 
-async fn compare(common: &Common) -> Result<Comparison, Failure> {
+async fn compare(source: Option<&Path>, common: &Common) -> Result<Comparison, Failure> {
     let load_before = machine::load();
     let version = etcd::version().await?;
+    let mut rows = repository::rows(source, common).await?;
     let mut organism = Organism::start().await?;
     let machine = machine::describe(organism.folder(), load_before);
     let runs = measure_both(&mut organism, common).await?;
-    let mut rows = rows::beside_etcd(&runs);
+    rows.extend(rows::beside_etcd(&runs));
     let own = organism.common(common);
     rows.push(decision(&own).await?);
-    rows.push(red_under_load(&own).await?);
+    rows.push(decisions(&own).await?);
+    rows.extend(stop::rows(&organism, &own).await?);
     rows.push(next_commit(&mut organism, common).await?);
     rows.extend(rows::of_other_commands());
     let now = output::time(world::now_unix_ms());
@@ -210,71 +213,21 @@ async fn decision(own: &Common) -> Result<ComparedRow, Failure> {
     ))
 }
 
-/// REDs while the journal is idle, and while as many clients as possible append.
-async fn red_under_load(own: &Common) -> Result<ComparedRow, Failure> {
-    let load = Load {
-        rate: Some(REDS_PER_SECOND),
-        ..closed_loop(8)
-    };
-    let idle = raise_reds(&load, own).await?;
-    // The appends must last until the last RED, whose clients connect meanwhile.
-    let appending = Load {
-        seconds: load.seconds + RED_START_S,
-        ..closed_loop(CLIENTS[2])
-    };
-    let appends = append::clients(own, appending.clients).await?;
-    let (saturated, appended) = tokio::join!(
-        raise_reds(&load, own),
-        load::run(&appending, appends, "append")
-    );
-    appended?;
-    let saturated = saturated?;
-    let row = row(
-        "RED signed to latched, journal saturated, longest",
-        " ms",
-        saturated.ms(1.0),
-        (idle.ms(1.0), "idle"),
-        Target::AtMost(2.0),
-    );
-    // A RED that was not latched has no latency, but it misses every target.
-    let is_complete = idle.errors.is_empty() && saturated.errors.is_empty();
-    if !is_complete {
-        let errors = idle.errors.keys().chain(saturated.errors.keys());
-        let errors: Vec<&str> = errors.map(String::as_str).collect();
-        output::note(&format!(
-            "some REDs were not latched: {}",
-            errors.join(", ")
-        ));
-    }
-    Ok(ComparedRow {
-        met: row.met.map(|met| met && is_complete),
-        ..row
-    })
-}
-
-/// Raises REDs from a thread of its own. Otherwise the time in which they wait behind this command's other clients would
-/// count as redlatch's.
-async fn raise_reds(load: &Load, own: &Common) -> Result<Measured, Failure> {
-    let (load, own) = (load.clone(), own.clone());
-    // Dropping this future ends the thread's work, so that Ctrl-C does not wait for it.
-    let (_awaited, dropped) = tokio::sync::oneshot::channel::<()>();
-    world::blocking(move || {
-        let failed = |why| Failure::new(ExitCode::Error, format!("cannot measure REDs: {why}"));
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        let runtime = runtime.map_err(|error| failed(error.to_string()))?;
-        let raised =
-            async { load::run(&load, red::clients(&own, load.clients).await?, "red").await };
-        runtime.block_on(async {
-            tokio::select! {
-                biased;
-                _ = dropped => Err(failed("interrupted".to_owned())),
-                measured = raised => measured,
-            }
-        })
-    })
-    .await
+/// Decisions of many clients, compared with the number for which this machine could do the cryptography alone.
+async fn decisions(own: &Common) -> Result<ComparedRow, Failure> {
+    let times = decide::measure(&closed_loop(DECIDING_CLIENTS), own).await?;
+    let cores = std::thread::available_parallelism()
+        .map_or(1, |it| u16::try_from(it.get()).unwrap_or(u16::MAX));
+    Ok(row(
+        format!("quorum decisions per second, {DECIDING_CLIENTS} clients"),
+        "/s",
+        times.decisions_per_second,
+        (
+            f64::from(cores) * 1_000.0 / times.cryptography_ms,
+            "their cryptography alone",
+        ),
+        Target::AtLeast(0.4),
+    ))
 }
 
 /// The longest time without a commit after the leader was killed.

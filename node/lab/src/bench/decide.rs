@@ -5,7 +5,7 @@
 //!      └───────────────────────────────── measured ──────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Every intent lands the same real commit on another new branch, so each verifier judges it again. No one pushes the
+//! Every intent lands the same real commit on another branch, so each verifier judges it again. No one pushes the
 //! branches. A committed landing that its gate never claims frees its branch after a minute.
 //!
 //! The same run measures what a decision is made of. The ratio says how much longer a decision takes than these parts.

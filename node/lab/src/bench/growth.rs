@@ -7,7 +7,6 @@
 //! Each action is an intent that is frozen and then withdrawn. It is finished: the journal keeps it on disk, and nothing
 //! needs it any more. So only the disk space may grow.
 
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -176,10 +175,8 @@ impl Measuring {
         self.organism.kill(self.restarted).await?;
         let restart = self.organism.restart(self.restarted).await?;
         let verified = export::verify(&self.organism).await?;
-        let log = self.organism.folder().join("logs");
-        let log = log.join(format!("{}.log", self.running));
         // Without the log, only the snapshot is missing in the answer.
-        let snapshot = last_snapshot(&fs::read_to_string(log).unwrap_or_default());
+        let snapshot = last_snapshot(&self.organism.log(self.running));
         Ok(GrowthPoint {
             actions: Decimal(actions),
             p99_ms: commits.ms(0.99),
@@ -214,13 +211,11 @@ impl Measuring {
 
 /// Size of the last snapshot in a node's log, and the time that it took.
 fn last_snapshot(log: &str) -> Option<(u64, Duration)> {
-    let record = log.lines().rfind(|line| line.contains(SNAPSHOT_RECORD))?;
-    let field = |name: &str| {
-        let (_, value) = record.split_once(name)?;
-        value.split_whitespace().next()?.parse::<u64>().ok()
-    };
-    let elapsed = Duration::from_micros(field(" microseconds=")?);
-    Some((field(" bytes=")?, elapsed))
+    let record = super::log::records(log, SNAPSHOT_RECORD).next_back()?;
+    Some((
+        record.number("bytes")?,
+        Duration::from_micros(record.number("microseconds")?),
+    ))
 }
 
 /// A size in units of 1024 bytes.

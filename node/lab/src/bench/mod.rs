@@ -3,7 +3,7 @@
 //! ```text
 //!   append, read, verify, decide, land, red ─▶ load ─▶ latencies, errors by kind ─▶ one answer
 //!   --beside etcd ─▶ a temporary organism and three members of etcd, the same load on both ─▶ a table
-//!   recovery, growth ─▶ a temporary organism that loses its leader, or whose journal grows
+//!   recovery, growth, repository ─▶ a temporary organism that loses its leader, or whose journal or repository grows
 //! ```
 //!
 //! The load generator shares the processors with what it measures. So its clients connect before the measurement, and
@@ -17,13 +17,16 @@ mod export;
 mod growth;
 mod land;
 mod load;
+mod log;
 mod organism;
 mod read;
 mod recovery;
 mod red;
+mod repository;
 mod svg;
 mod verify;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -50,6 +53,9 @@ pub struct BenchArguments {
     /// folder of the current folder, so the current folder decides which disk is measured.
     #[arg(long, value_name = "SYSTEM", value_enum)]
     beside: Option<beside::System>,
+    /// With --beside: measure landings on a copy of this git repository. Default: a generated one with 1000 files.
+    #[arg(long, value_name = "PATH", requires = "beside")]
+    source: Option<PathBuf>,
     #[command(subcommand)]
     command: Option<BenchCommand>,
 }
@@ -72,6 +78,8 @@ enum BenchCommand {
     Recovery(recovery::Recovery),
     /// Measure speed, memory and disk while the journal grows.
     Growth(growth::Growth),
+    /// Measure landings and checks beside git, also with many files and after many landings.
+    Repository(repository::Repository),
 }
 
 /// Runs `redlatch bench`.
@@ -82,7 +90,9 @@ pub async fn run(arguments: &BenchArguments, common: &Common) -> Done {
     };
     match (&arguments.command, arguments.beside) {
         (Some(command), None) => until_stopped(measure(command, common)).await,
-        (None, Some(beside::System::Etcd)) => until_stopped(beside::run(common)).await,
+        (None, Some(beside::System::Etcd)) => {
+            until_stopped(beside::run(arguments.source.as_deref(), common)).await
+        }
         (None, None) => Err(usage("nothing to measure: name a subcommand or --beside")),
         (Some(_), Some(_)) => Err(usage("--beside cannot be used with a subcommand")),
     }
@@ -98,6 +108,7 @@ async fn measure(command: &BenchCommand, common: &Common) -> Done {
         BenchCommand::Red(arguments) => red::run(arguments, common).await,
         BenchCommand::Recovery(arguments) => recovery::run(arguments, common).await,
         BenchCommand::Growth(arguments) => growth::run(arguments, common).await,
+        BenchCommand::Repository(arguments) => repository::run(arguments, common).await,
     }
 }
 

@@ -44,16 +44,21 @@ impl Organism {
     /// # Errors
     /// [`Failure`] if the folder cannot be written, or if a process does not become ready.
     pub(super) async fn start() -> Result<Organism, Failure> {
+        Organism::start_as(&Shape::for_benchmarks()?).await
+    }
+
+    /// Like [`Organism::start`], for an organism of another shape.
+    pub(super) async fn start_as(shape: &Shape) -> Result<Organism, Failure> {
         let mut starts = 1;
         loop {
-            match Organism::try_start().await {
+            match Organism::try_start(shape).await {
                 Err(failure) if lost_port(&failure) && starts < STARTS_MAX => starts += 1,
                 started => return started,
             }
         }
     }
 
-    async fn try_start() -> Result<Organism, Failure> {
+    async fn try_start(shape: &Shape) -> Result<Organism, Failure> {
         let unusable = |error: std::io::Error| {
             let text = format!("cannot create a temporary folder in the current folder: {error}");
             Failure::new(ExitCode::Usage, text)
@@ -65,7 +70,7 @@ impl Organism {
             .map_err(unusable)?;
         let folder = temporary.path().join("organism");
         output::note(&format!("starting an organism in {}", folder.display()));
-        init::make(&folder, &Shape::for_benchmarks()?)?;
+        init::make(&folder, shape)?;
         let mut organism = Organism {
             processes: dev::start(&folder)?,
             folder,
@@ -126,6 +131,14 @@ impl Organism {
     /// The organism's folder, for `--dir`.
     pub(super) fn folder(&self) -> &Path {
         &self.folder
+    }
+
+    /// The log of a process. Empty if it has none.
+    pub(super) fn log(&self, name: &str) -> String {
+        let process = self.processes.iter().find(|it| it.name == name);
+        process
+            .and_then(|it| std::fs::read_to_string(it.child.log()).ok())
+            .unwrap_or_default()
     }
 
     /// Stops the execution of processes until [`Organism::resume`].

@@ -13,7 +13,7 @@ const AWAKE_TARGET: f64 = 0.8;
 
 /// The bound of a ratio.
 #[derive(Clone, Copy)]
-pub(super) enum Target {
+pub(in crate::bench) enum Target {
     AtLeast(f64),
     AtMost(f64),
     /// The ratio is only shown.
@@ -39,7 +39,7 @@ impl Target {
 }
 
 /// A measured value, and what it is compared with.
-pub(super) fn row(
+pub(in crate::bench) fn row(
     measure: impl Into<String>,
     unit: &str,
     measured: f64,
@@ -144,7 +144,7 @@ fn mean(
 }
 
 /// The rows that take longer than all others together.
-pub(super) fn of_other_commands() -> [ComparedRow; 3] {
+pub(super) fn of_other_commands() -> [ComparedRow; 5] {
     let row = |measure: &str, target: &str, command: &str| ComparedRow {
         measure: measure.to_owned(),
         unit: String::new(),
@@ -156,8 +156,14 @@ pub(super) fn of_other_commands() -> [ComparedRow; 3] {
         met: None,
         command: command.to_owned(),
     };
-    let growth = "redlatch bench growth";
+    let (growth, repository) = ("redlatch bench growth", "redlatch bench repository");
     [
+        row("landing with 50,000 files, over few", "≤ 1.3", repository),
+        row(
+            "landing after 10,000 landings, over the first",
+            "≤ 1.3",
+            repository,
+        ),
         row("memory at 1 M terminal actions over 10 k", "≤ 1.2", growth),
         row("restart at 1 M terminal actions over 10 k", "≤ 3", growth),
         row(
@@ -168,8 +174,8 @@ pub(super) fn of_other_commands() -> [ComparedRow; 3] {
     ]
 }
 
-/// The comparison for people.
-pub(super) fn text(comparison: &Comparison) -> String {
+/// Rows for people.
+pub(in crate::bench) fn table(rows: &[ComparedRow]) -> String {
     let headings = [
         "MEASURE",
         "MEASURED",
@@ -178,9 +184,13 @@ pub(super) fn text(comparison: &Comparison) -> String {
         "TARGET",
         "MET",
     ];
-    let rows: Vec<Vec<String>> = comparison.rows.iter().map(cells).collect();
+    output::table(&headings, &rows.iter().map(cells).collect::<Vec<_>>())
+}
+
+/// The comparison for people.
+pub(super) fn text(comparison: &Comparison) -> String {
     let machine = &comparison.machine;
-    let mut text = output::table(&headings, &rows);
+    let mut text = table(&comparison.rows);
     text.push('\n');
     text.push_str(&output::lines(&[
         ("beside", comparison.beside.clone()),

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use redlatch_client::client::{Signer, random};
-use redlatch_client::git::{Git, ObjectFormat, ObjectId};
+use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::{Client, Failure};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
@@ -33,6 +33,7 @@ const PRECISE_CODES: [ExitCode; 4] = [
 pub(in crate::bench) struct Candidate {
     organism: PathBuf,
     repository: Name,
+    parent: ObjectId,
     commit: ObjectId,
     /// Contains the source repository and the receipt. Deleted on drop.
     folder: TempDir,
@@ -58,8 +59,10 @@ impl Candidate {
         })?;
         let source = folder.path().join("source");
         file::create_private_folder(&source)?;
+        let (parent, commit) = commits(&source)?;
         let candidate = Candidate {
-            commit: commit(&source)?,
+            parent,
+            commit,
             organism,
             repository,
             folder,
@@ -116,14 +119,14 @@ impl Candidate {
         run("redlatch land", land).await
     }
 
-    /// The landing on a new branch, as an intent names it.
+    /// The landing on a branch that is at the parent of the commit, as an intent names it.
     pub(in crate::bench) fn landing(&self, branch: &str) -> LandPayload {
         LandPayload {
             resource: GitRef {
                 repository: self.repository.clone(),
                 reference: Text::lossy(branch),
             },
-            old: Bytes::default(),
+            old: Bytes(self.parent.bytes().to_vec()),
             new: Bytes(self.commit.bytes().to_vec()),
         }
     }
@@ -167,10 +170,16 @@ pub(in crate::bench) fn development_folder(
     })
 }
 
-/// Creates a repository with one commit, which no other repository has.
-fn commit(source: &Path) -> Result<ObjectId, Failure> {
+/// Creates a repository with two commits, which no other repository has.
+fn commits(source: &Path) -> Result<(ObjectId, ObjectId), Failure> {
     let git = Git::in_folder(source);
     git.run(&["init", "-q", "--template=", "-b", "main", "."])?;
+    Ok((commit_file(source)?, commit_file(source)?))
+}
+
+/// Commits a new content of one file.
+pub(in crate::bench) fn commit_file(source: &Path) -> Result<ObjectId, Failure> {
+    let git = Git::in_folder(source);
     let content = format!("{}\n", random());
     file::replace_file(&source.join("FILE"), content.as_bytes(), Access::Public)?;
     git.run(&["add", "--", "FILE"])?;
@@ -184,9 +193,9 @@ fn commit(source: &Path) -> Result<ObjectId, Failure> {
         "commit",
         "-q",
         "-m",
-        "Add a file",
+        "Change a file",
     ])?;
-    Ok(git.resolve("HEAD", ObjectFormat::Sha1)?)
+    Ok(git.named_commit("HEAD")?.0)
 }
 
 /// A call of this executable on the organism in `folder`.
@@ -268,10 +277,10 @@ mod tests {
     }
 
     #[test]
-    fn creates_one_commit() {
+    fn creates_a_commit_with_a_parent() {
         let folder = tempfile::tempdir().expect("a folder");
-        let id = commit(folder.path()).expect("a commit");
-        let git = Git::in_folder(folder.path());
-        git.commit(&id, ObjectFormat::Sha1).expect("readable");
+        let (parent, commit) = commits(folder.path()).expect("two commits");
+        let found = Git::in_folder(folder.path()).named_commit(&format!("{commit}^"));
+        assert_eq!(found.expect("a parent").0, parent);
     }
 }

@@ -1,0 +1,230 @@
+//! Compares REDs on a saturated journal with REDs on an idle one.
+//!
+//! ```text
+//!   officer signs ─▶ sentinel signs ─┬─▶ a node has latched ─▶ a client has read the latch
+//!                                    └─▶ the actuator has stored HOLD
+//! ```
+//!
+//! The times between the processes come from their logs. All of them read the clock of one machine.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_client::answer::ComparedRow;
+use redlatch_link::exit::ExitCode;
+use redlatch_terminal::{Common, output};
+
+use super::rows::{Target, row};
+use super::{CLIENTS, closed_loop};
+use crate::bench::load::{self, Load, Measured};
+use crate::bench::organism::Organism;
+use crate::bench::{append, log, median, ms, red};
+
+/// REDs per second. Two runs raise fewer REDs than an organism allows. Each run measures about 56, which are too few for
+/// a p99, so the longest one counts.
+const REDS_PER_SECOND: f64 = 7.0;
+
+/// Seconds that the clients of the load get to connect.
+const LOAD_START_S: u32 = 3;
+
+/// Niceness of the clients that saturate the journal. Real clients have processors of their own.
+const LOAD_NICENESS: i32 = 10;
+
+/// The log records of a RED's steps, each with the field that has the RED's number.
+const SIGNED: (&str, &str) = ("RED raised by a signed order", "outbox_epoch");
+const LATCHED: (&str, &str) = ("RED latched", "outbox_epoch");
+const HELD: (&str, &str) = ("RED held and stored", "acknowledged_outbox_epoch");
+
+/// The times of the REDs of one run.
+struct Stops {
+    /// From the officer's signature until a client has read the latch.
+    read: Measured,
+    /// From the sentinel's signature to the first node's latch.
+    latched: Vec<Duration>,
+    /// From the sentinel's signature to the stored HOLD.
+    held: Vec<Duration>,
+}
+
+pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<ComparedRow>, Failure> {
+    let load = Load {
+        rate: Some(REDS_PER_SECOND),
+        ..closed_loop(8)
+    };
+    let raise = async || load::run(&load, red::clients(own, load.clients).await?, "red").await;
+    let idle = Stops::last(organism, raise().await?);
+
+    let appending = Load {
+        seconds: load.seconds + LOAD_START_S,
+        ..closed_loop(CLIENTS[2])
+    };
+    let (connected, start) = tokio::sync::oneshot::channel();
+    let (appended, raised) = tokio::join!(
+        append_at_low_priority(appending, own.clone(), connected),
+        async {
+            // Without a load, its own failure says why.
+            let _ = start.await;
+            raise().await
+        }
+    );
+    let (appended, saturated) = (appended?, Stops::last(organism, raised?));
+
+    let load = row(
+        "appends per second beside the REDs",
+        "/s",
+        appended.per_second(),
+        (0.0, ""),
+        Target::Open,
+    );
+    let mut rows = vec![ComparedRow {
+        reference: None,
+        ..load
+    }];
+    rows.extend(compare(&saturated, &idle));
+    Ok(rows)
+}
+
+fn compare(saturated: &Stops, idle: &Stops) -> Vec<ComparedRow> {
+    // A RED that was not latched has no latency, but it misses every target.
+    let errors: Vec<&str> = idle
+        .read
+        .errors
+        .keys()
+        .chain(saturated.read.errors.keys())
+        .map(String::as_str)
+        .collect();
+    if !errors.is_empty() {
+        output::note(&format!(
+            "some REDs were not latched: {}",
+            errors.join(", ")
+        ));
+    }
+    let compared = |measure: &str, time: fn(&Stops) -> f64, target| {
+        let row = row(
+            measure,
+            " ms",
+            time(saturated),
+            (time(idle), "idle"),
+            target,
+        );
+        ComparedRow {
+            met: row.met.map(|met| met && errors.is_empty()),
+            ..row
+        }
+    };
+    vec![
+        compared(
+            "RED signed to latched at a node, saturated, longest",
+            |it| longest(&it.latched),
+            Target::AtMost(2.0),
+        ),
+        compared(
+            "RED signed to latched at a node, saturated, p50",
+            |it| ms(median(it.latched.clone())),
+            Target::Open,
+        ),
+        compared(
+            "RED signed to latched, journal saturated, longest",
+            |it| it.read.ms(1.0),
+            Target::Open,
+        ),
+        compared(
+            "RED signed to HOLD, saturated, longest",
+            |it| longest(&it.held),
+            Target::AtMost(1.5),
+        ),
+        compared(
+            "RED signed to HOLD, saturated, p50",
+            |it| ms(median(it.held.clone())),
+            Target::AtMost(1.5),
+        ),
+    ]
+}
+
+fn longest(times: &[Duration]) -> f64 {
+    times.iter().copied().max().map_or(0.0, ms)
+}
+
+impl Stops {
+    /// Adds the times in the logs to the last run.
+    fn last(organism: &Organism, read: Measured) -> Stops {
+        let signed = first_times(&organism.log("sentinel"), SIGNED);
+        let count = usize::try_from(read.latencies.len()).unwrap_or(usize::MAX);
+        let since_signed = |log: &str, step| {
+            let reached = first_times(log, step);
+            // One record of the actuator may cover earlier REDs too.
+            let time = |(red, at): (&u64, &Duration)| {
+                Some(reached.range(red..).next()?.1.saturating_sub(*at))
+            };
+            // A missing record leaves no times, which meet no target.
+            signed
+                .iter()
+                .rev()
+                .take(count)
+                .map(time)
+                .collect::<Option<_>>()
+                .unwrap_or_default()
+        };
+        let nodes = ["n1", "n2", "n3"].map(|it| organism.log(it)).concat();
+        Stops {
+            latched: since_signed(&nodes, LATCHED),
+            held: since_signed(&organism.log("actuator"), HELD),
+            read,
+        }
+    }
+}
+
+/// The earliest record of a step, for each RED.
+fn first_times(log: &str, (message, field): (&str, &str)) -> BTreeMap<u64, Duration> {
+    let mut times = BTreeMap::new();
+    for (red, time) in log::records(log, message).filter_map(|it| it.number(field).zip(it.time())) {
+        let first = times.entry(red).or_insert(time);
+        *first = time.min(*first);
+    }
+    times
+}
+
+/// Appends from a thread with a low priority. Tells `connected` when the load begins.
+async fn append_at_low_priority(
+    load: Load,
+    own: Common,
+    connected: tokio::sync::oneshot::Sender<()>,
+) -> Result<Measured, Failure> {
+    let failed = |why: String| {
+        Failure::new(
+            ExitCode::Error,
+            format!("cannot saturate the journal: {why}"),
+        )
+    };
+    let (sender, measured) = tokio::sync::oneshot::channel();
+    let append = move || {
+        rustix::process::nice(LOAD_NICENESS).map_err(|error| failed(error.to_string()))?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        runtime
+            .map_err(|error| failed(error.to_string()))?
+            .block_on(async {
+                let clients = append::clients(&own, load.clients).await?;
+                let _ = connected.send(());
+                load::run(&load, clients, "append").await
+            })
+    };
+    // A thread of a pool would keep the low priority.
+    std::thread::spawn(move || drop(sender.send(append())));
+    measured.await.map_err(|error| failed(error.to_string()))?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_earliest_record_of_a_red_counts() {
+        let log = "1970-01-01T00:00:03Z RED latched outbox_epoch=1\n1970-01-01T00:00:02Z RED latched outbox_epoch=1\n";
+        assert_eq!(
+            first_times(log, LATCHED),
+            BTreeMap::from([(1, Duration::from_secs(2))])
+        );
+    }
+}

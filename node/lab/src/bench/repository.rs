@@ -1,0 +1,166 @@
+//! `redlatch bench repository`: compares a landing with `git push`, and a runner's empty check with `git worktree add`.
+//!
+//! ```text
+//!   commit ─▶ receipt ─┬─ redlatch land ─▶ gated repository
+//!                      └─ git push ──────▶ plain repository, which syncs like the gated one
+//! ```
+//!
+//! Each commit changes one file. Both commands run as a user types them, one after the other, and the medians count.
+
+mod project;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_client::answer::{ComparedRow, ComparedRows};
+use redlatch_terminal::output::{self, note};
+use redlatch_terminal::{Common, Done};
+
+use super::beside::rows::{Target, row, table};
+use super::{median, ms};
+use project::{Content, Project};
+
+/// Files of the generated repository with which the others are compared.
+const FEW_FILES: u32 = 1_000;
+
+/// Measured landings or checks of one row. One more runs before them and fills the caches.
+const ROUNDS: u16 = 15;
+
+/// Landings of one day. `gate watch` removes the refs of earlier days.
+const LANDINGS_PER_DAY: u32 = 100;
+
+#[derive(Args)]
+pub(super) struct Repository {
+    /// Measure on a copy of this git repository. Default: a generated one with 1000 files.
+    #[arg(long, value_name = "PATH")]
+    source: Option<PathBuf>,
+    /// Measure again on a generated repository with this many files. 0: do not.
+    #[arg(long, default_value_t = 50_000)]
+    files: u32,
+    /// Measure again after this many landings. 0: do not.
+    #[arg(long, default_value_t = 10_000)]
+    landings: u32,
+    /// Measured landings or checks of each row.
+    #[arg(long, default_value_t = ROUNDS, value_parser = clap::value_parser!(u16).range(1..))]
+    rounds: u16,
+}
+
+/// The median times of a command of redlatch, and of the command of git beside it.
+#[derive(Clone, Copy)]
+struct Times {
+    own: f64,
+    git: f64,
+}
+
+pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
+    let mut project = start(arguments.source.as_deref(), common).await?;
+    let (first, mut rows) = first_rows(&mut project, arguments.rounds).await?;
+    let later = |measure: String, times: Times| {
+        let reference = (first.own / first.git, "the first row");
+        [
+            row(
+                format!("{measure}, p50"),
+                " ms",
+                times.own,
+                (times.git, "git push"),
+                Target::Open,
+            ),
+            row(
+                measure,
+                " × git push",
+                times.own / times.git,
+                reference,
+                Target::AtMost(1.3),
+            ),
+        ]
+    };
+    if arguments.landings > 0 {
+        for number in 1..=arguments.landings {
+            project.land().await?;
+            if number % LANDINGS_PER_DAY == 0 {
+                project.end_day()?;
+                note(&format!("{number} of {} landings", arguments.landings));
+            }
+        }
+        let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
+        rows.extend(later(
+            format!("landing after {} landings", arguments.landings),
+            times,
+        ));
+    }
+    drop(project);
+    if arguments.files > 0 {
+        let mut project = Project::start(Content::Generated(arguments.files), common).await?;
+        let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
+        rows.extend(later(
+            format!("landing with {} files", arguments.files),
+            times,
+        ));
+    }
+    output::print(common.output, &ComparedRows { rows }, |it| table(&it.rows))?;
+    Ok(0)
+}
+
+/// The rows that take less than a minute.
+pub(super) async fn rows(
+    source: Option<&Path>,
+    common: &Common,
+) -> Result<Vec<ComparedRow>, Failure> {
+    Ok(first_rows(&mut start(source, common).await?, ROUNDS)
+        .await?
+        .1)
+}
+
+async fn start(source: Option<&Path>, common: &Common) -> Result<Project, Failure> {
+    Project::start(
+        source.map_or(Content::Generated(FEW_FILES), Content::Copy),
+        common,
+    )
+    .await
+}
+
+/// The times of a landing, and the rows of landing and check.
+async fn first_rows(
+    project: &mut Project,
+    rounds: u16,
+) -> Result<(Times, Vec<ComparedRow>), Failure> {
+    let landing = Times::of(rounds, async || project.land_and_push().await).await?;
+    let check = Times::of(rounds, async || project.check_and_check_out().await).await?;
+    let rows = vec![
+        row(
+            "landing with a ready receipt, p50",
+            " ms",
+            landing.own,
+            (landing.git, "git push"),
+            Target::AtMost(6.0),
+        ),
+        row(
+            "a runner's empty check, p50",
+            " ms",
+            check.own,
+            (check.git, "git worktree add"),
+            Target::AtMost(2.0),
+        ),
+    ];
+    Ok((landing, rows))
+}
+
+impl Times {
+    async fn of(
+        rounds: u16,
+        mut round: impl AsyncFnMut() -> Result<(Duration, Duration), Failure>,
+    ) -> Result<Times, Failure> {
+        round().await?;
+        let mut times = Vec::new();
+        for _ in 0..rounds {
+            times.push(round().await?);
+        }
+        let (own, git) = times.into_iter().unzip();
+        Ok(Times {
+            own: ms(median(own)),
+            git: ms(median(git)),
+        })
+    }
+}

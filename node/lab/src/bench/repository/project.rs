@@ -1,0 +1,262 @@
+//! An organism with a runner, its gated repository, a plain repository with the same content, and an agent's clone.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_admin::found::init::Shape;
+use redlatch_client::git::Git;
+use redlatch_client::{Client, Failure};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::Common;
+use redlatch_types::records::{CheckV1, GateReceiptV1, Text, candidate_digest};
+use redlatch_types::{Bytes, Canonical, Envelope, Name};
+use tokio::process::Command;
+
+use crate::bench::decide::candidate::{commit_file, redlatch, run};
+use crate::bench::log;
+use crate::bench::organism::Organism;
+
+/// The repository of a development organism.
+const REPOSITORY: &str = "demo";
+
+/// The only branch that needs a named check.
+const CHECKED_BRANCH: &str = "refs/heads/checked";
+
+/// The runner's log record of a finished check.
+const CHECK_RECORD: &str = "reported a check";
+
+/// Pause between two polls of the runner's log, and the most polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLLS_MAX: usize = 1_200;
+
+/// Files in each folder of a generated repository.
+const FILES_PER_FOLDER: u32 = 100;
+
+/// What the repositories begin with.
+#[derive(Clone, Copy)]
+pub(super) enum Content<'a> {
+    /// The history of the current commit of this repository.
+    Copy(&'a Path),
+    /// One commit with this many files.
+    Generated(u32),
+}
+
+pub(super) struct Project {
+    organism: Organism,
+    clone: PathBuf,
+    runner: Client,
+    /// The receipt of a real check. Each commit gets a copy, because a check takes longer than a landing.
+    receipt: GateReceiptV1,
+    /// The refs that the gate had at the end of the last day.
+    old_refs: Vec<u8>,
+}
+
+impl Project {
+    pub(super) async fn start(content: Content<'_>, common: &Common) -> Result<Project, Failure> {
+        let organism =
+            Organism::start_as(&Shape::default().with_checks(vec![empty_check()?])).await?;
+        let folder = organism.folder();
+        let clone = folder.join("clone");
+        create_repositories(folder, content)?;
+        let mut install = redlatch(folder, &["gate", "install", "--repo"])?;
+        install.arg(gated(folder));
+        run("redlatch gate install", install).await?;
+
+        let mut attest = redlatch(
+            folder,
+            &["gate", "attest", "--repo", ".", "--commit", "HEAD"],
+        )?;
+        attest
+            .args(["--command", "ls", "--out", "../receipt"])
+            .current_dir(&clone);
+        run("redlatch gate attest", attest).await?;
+        let envelope =
+            Envelope::from_canonical(&file::read_file(&folder.join("receipt"))?).map_err(failed)?;
+        Ok(Project {
+            receipt: GateReceiptV1::from_canonical(&envelope.body.0).map_err(failed)?,
+            runner: organism.common(common).current_client("runner").await?,
+            old_refs: Vec::new(),
+            organism,
+            clone,
+        })
+    }
+
+    /// Lands a new commit on main. Returns the time of `redlatch land`.
+    pub(super) async fn land(&mut self) -> Result<Duration, Failure> {
+        let commit = Bytes(commit_file(&self.clone)?.bytes().to_vec());
+        self.receipt.release_candidate_digest = candidate_digest(&name(REPOSITORY)?, &commit);
+        let receipt = Envelope::seal(
+            self.runner.rosters().scope(),
+            &self.runner.key()?,
+            &self.receipt,
+        );
+        file::replace_file(
+            &self.organism.folder().join("receipt"),
+            &receipt.to_canonical(),
+            Access::Public,
+        )?;
+        self.time_landing(&["--evidence", "../receipt"]).await
+    }
+
+    /// The times of a landing, and of a push of the same commit.
+    pub(super) async fn land_and_push(&mut self) -> Result<(Duration, Duration), Failure> {
+        Ok((
+            self.land().await?,
+            self.time_git(&["push", "-q", "../plain.git", "main"])
+                .await?,
+        ))
+    }
+
+    /// The times of the runner for a new commit, and of a work tree for the same commit.
+    pub(super) async fn check_and_check_out(&self) -> Result<(Duration, Duration), Failure> {
+        let times = || {
+            let log = self.organism.log("runner");
+            let times = log::records(&log, CHECK_RECORD).filter_map(|it| it.number("microseconds"));
+            times.map(Duration::from_micros).collect::<Vec<_>>()
+        };
+        let earlier = times().len();
+        commit_file(&self.clone)?;
+        self.time_landing(&["--ref", CHECKED_BRANCH]).await?;
+        // The runner may still be removing its checkout.
+        for _ in 0..POLLS_MAX {
+            if let Some(check) = times().get(earlier) {
+                let work_tree = self
+                    .time_git(&["worktree", "add", "-q", "--detach", "../tree"])
+                    .await?;
+                self.time_git(&["worktree", "remove", "--force", "../tree"])
+                    .await?;
+                return Ok((*check, work_tree));
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+        Err(failed("the runner's log does not show the check"))
+    }
+
+    /// Removes the candidates and evidence of the day before, as `gate watch` does after 24 hours.
+    pub(super) fn end_day(&mut self) -> Result<(), Failure> {
+        let git = Git::of_directory(&gated(self.organism.folder()));
+        git.run_with_input(&["update-ref", "--stdin"], &self.old_refs)?;
+        self.old_refs = git.run(&[
+            "for-each-ref",
+            "--format=delete %(refname)",
+            "refs/redlatch/",
+        ])?;
+        // Git's own commands would pack the clone from time to time.
+        Git::in_folder(&self.clone).run(&[
+            "-c",
+            "gc.auto=6700",
+            "-c",
+            "gc.autoDetach=false",
+            "gc",
+            "--auto",
+            "-q",
+        ])?;
+        Ok(())
+    }
+
+    async fn time_landing(&self, options: &[&str]) -> Result<Duration, Failure> {
+        self.time(
+            "redlatch land",
+            redlatch(self.organism.folder(), &[&["land"], options].concat())?,
+        )
+        .await
+    }
+
+    async fn time_git(&self, arguments: &[&str]) -> Result<Duration, Failure> {
+        let mut git = Command::new("git");
+        git.args(arguments)
+            .env("GIT_CONFIG_GLOBAL", "/dev/null")
+            .kill_on_drop(true);
+        self.time("git", git).await
+    }
+
+    async fn time(&self, name: &str, mut command: Command) -> Result<Duration, Failure> {
+        command.current_dir(&self.clone);
+        let begun = Monotonic::now();
+        run(name, command).await?;
+        Ok(begun.elapsed())
+    }
+}
+
+fn gated(folder: &Path) -> PathBuf {
+    folder.join(format!("repositories/{REPOSITORY}.git"))
+}
+
+/// Creates the gated repository without its gate, the plain one, and the clone.
+fn create_repositories(folder: &Path, content: Content<'_>) -> Result<(), Failure> {
+    let gated = gated(folder);
+    file::create_private_folder(&gated)?;
+    let git = Git::in_folder(&gated);
+    git.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."])?;
+    match content {
+        Content::Copy(source) => {
+            let source = std::path::absolute(source).map_err(failed)?;
+            git.run(&[
+                "fetch",
+                "-q",
+                "--no-tags",
+                &source.to_string_lossy(),
+                "HEAD:main",
+            ])?
+        }
+        Content::Generated(files) => {
+            git.run_with_input(&["fast-import", "--quiet"], generated(files).as_bytes())?
+        }
+    };
+    let (git, gated) = (Git::in_folder(folder), gated.to_string_lossy());
+    git.run(&["clone", "-q", "--template=", "--no-local", &gated, "clone"])?;
+    git.run(&[
+        "clone",
+        "-q",
+        "--template=",
+        "--no-local",
+        "--bare",
+        "-c",
+        "core.fsync=committed,reference",
+        &gated,
+        "plain.git",
+    ])?;
+    Ok(())
+}
+
+/// The input of `git fast-import` for one commit with this many files of some 8 kB.
+fn generated(files: u32) -> String {
+    let file = |number: u32| {
+        let (folder, text) = (
+            number / FILES_PER_FOLDER,
+            format!("a line of file {number:016}\n").repeat(256),
+        );
+        format!(
+            "M 644 inline source/{folder}/{number}\ndata {}\n{text}",
+            text.len()
+        )
+    };
+    let head =
+        "commit refs/heads/main\ncommitter bench <bench@localhost> 0 +0000\ndata 0\n".to_owned();
+    std::iter::once(head).chain((0..files).map(file)).collect()
+}
+
+fn empty_check() -> Result<CheckV1, Failure> {
+    Ok(CheckV1 {
+        repository: name(REPOSITORY)?,
+        name: name("empty")?,
+        ref_prefixes: vec![Text::lossy(CHECKED_BRANCH)],
+        command: Text::lossy("echo ok"),
+        time_limit_seconds: 600,
+        runners: vec!["runner".parse().map_err(failed)?],
+        defining_paths: Vec::new(),
+    })
+}
+
+fn name(text: &str) -> Result<Name, Failure> {
+    Name::new(text).map_err(failed)
+}
+
+fn failed(why: impl std::fmt::Display) -> Failure {
+    Failure::new(
+        ExitCode::Error,
+        format!("cannot measure the repository: {why}"),
+    )
+}
