@@ -110,7 +110,7 @@ impl Checkout {
         let listed = self.json("operator", "intent list");
         let mut intents = listed["intents"].as_array().expect("a list").iter();
         let intent = intents
-            .find(|it| it["stage"] == "frozen")
+            .find(|it| it["stage"] == "frozen" && it["decided_by"] == "HUMAN")
             .expect("an intent");
         let line = format!(
             "approve {} --yes",
