@@ -404,6 +404,22 @@ fn eight_agents_land_on_one_branch_at_once_and_a_conflict_names_its_files() {
 }
 
 #[test]
+fn a_new_branch_lands_although_the_branch_that_it_has_left_moves() {
+    let (organism, clone) = checked_organism("new-branch", &["second"]);
+    let _runners = ["runner", "second"].map(|it| Runner::start(&organism, it, it));
+    let commit = commit_held_test(&organism, &clone, "a");
+    let landing = clone.landing("--ref next", "running on");
+
+    clone.git("reset -q --hard HEAD~1");
+    clone.commit("meanwhile.txt", "moves main");
+    clone.run("land").assert_exit(0, &[]);
+    organism.file("signals/a", "");
+
+    landing.assert_exit(0, &[]);
+    assert_eq!(clone.landed("next"), commit);
+}
+
+#[test]
 fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() {
     let (mut organism, clone) = checked_organism("outages", &["second"]);
     let commit = commit_held_test(&organism, &clone, "a");

@@ -179,7 +179,7 @@ impl Client {
 }
 
 /// The answer, and the failure that the gate reports after the push. Begins again if a change to the organism voids the
-/// intent, or if the commit is to be rebased on a landing that came first.
+/// intent, or if another landing came first and this one can follow it.
 async fn land(
     mut client: Client,
     mut arguments: Land,
@@ -190,10 +190,11 @@ async fn land(
         let (signer, in_force) = client.signer().await?;
         let circumstances = Circumstances::of(&client, &in_force).await?;
         let resolved = complete(&mut arguments, &client, &signer, &in_force)?;
-        let mut is_new = true;
+        let (mut is_new, mut creates_ref) = (true, false);
         let attempted = async {
             let plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
             is_new = matches!(plan.start, Start::Freeze(..));
+            creates_ref = plan.land.old.0.is_empty();
             attempt(&client, &signer, &in_force, plan).await
         };
         let failure = match attempted.await {
@@ -205,7 +206,8 @@ async fn land(
         let wait = arguments
             .wait
             .map(|it| it.saturating_sub(started.elapsed()));
-        let may_follow = arguments.rebase || arguments.pull_request.is_some();
+        // A new branch names the head of the branch that it has left. If that one moves, the commit needs no rebase.
+        let may_follow = arguments.rebase || arguments.pull_request.is_some() || creates_ref;
         let has_lost =
             may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure, &mut was_drift);
         if !is_new || wait == Some(Duration::ZERO) {
