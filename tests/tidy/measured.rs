@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   docs/measured/beside-etcd.json ─▶ docs/reference/performance.md: every row, machine and day
-//!                                  ─▶ README.md: two of the rows
+//!                                  ─▶ README.md: three of the rows
 //! ```
 
 use crate::finding::{Finding, assert_no_findings};
@@ -15,7 +15,11 @@ const RECORD: &str = "docs/measured/beside-etcd.json";
 /// Heading of the table in both documents.
 const HEADING: &str = "| measure | measured | compared with | ratio | target | met |";
 /// The measures that the README shows.
-const README_MEASURES: [&str; 2] = ["appends per second, 64 clients", "latency p50, 1 client"];
+const README_MEASURES: [&str; 3] = [
+    "landing with a ready receipt, p50",
+    "appends per second, 64 clients",
+    "RED signed to latched at a node, saturated, longest",
+];
 
 /// Formats a number as `redlatch bench` does for people.
 fn number(value: f64) -> String {
@@ -154,7 +158,7 @@ mod bad_examples {
                 },
                 "rows": [
                     row("appends per second, 64 clients", "/s", 1234.0, true),
-                    row("latency p50, 1 client", " ms", 2.0, false),
+                    row("landing with a ready receipt, p50", " ms", 2.0, false),
                     elsewhere,
                 ],
                 "runs": [{ "errors": {} }],
@@ -162,7 +166,7 @@ mod bad_examples {
         })
     }
 
-    const TABLE: &str = "| measure | measured | compared with | ratio | target | met |\n|---|---|---|---|---|---|\n| appends per second, 64 clients | 1234/s | 4.00/s (etcd) | 308.50 | ≥ 1 | yes |\n| latency p50, 1 client | 2.00 ms | 4.00 ms (etcd) | 0.50 | ≥ 1 | no |\n";
+    const TABLE: &str = "| measure | measured | compared with | ratio | target | met |\n|---|---|---|---|---|---|\n| appends per second, 64 clients | 1234/s | 4.00/s (etcd) | 308.50 | ≥ 1 | yes |\n| landing with a ready receipt, p50 | 2.00 ms | 4.00 ms (etcd) | 0.50 | ≥ 1 | no |\n";
 
     fn page() -> String {
         format!(
