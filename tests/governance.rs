@@ -244,6 +244,36 @@ fn claim_after_outage(organism: &Organism, claim: impl Fn() -> Answer) -> Answer
     })
 }
 
+/// Several copies of an effector claim at the same time. Returns the transaction.
+fn claim_once_and_report_unknown(
+    organism: &Organism,
+    effector: &[(&str, &str)],
+    intent: &str,
+) -> String {
+    let run = |words: &[&str]| organism.tool_as("gate", effector, &[&["effect"], words].concat());
+    let claims = std::thread::scope(|scope| {
+        let copies = [(); 3].map(|()| scope.spawn(|| run(&["claim", "--once", intent])));
+        copies.map(|it| it.join().expect("no panic"))
+    });
+    let (won, lost): (Vec<_>, Vec<_>) = claims.iter().partition(|it| it.code == Some(0));
+    assert_eq!(won.len(), 1, "{claims:#?}");
+    for answer in lost.into_iter().chain([&run(&["claim", intent])]) {
+        answer.assert_exit(REFUSED, &["already_spent"]);
+    }
+    // A copy that has lost must not end the winner's claim.
+    run(&["report", intent, "failed"]).assert_exit(REFUSED, &["--effect-key"]);
+    let key = won[0].json()["effect_key"]
+        .as_str()
+        .expect("a key")
+        .to_owned();
+    let report = || run(&["report", intent, "outcome_unknown", "--effect-key", &key]);
+    report().assert_exit(0, &[]);
+    report().json()["transaction"]
+        .as_str()
+        .expect("an id")
+        .to_owned()
+}
+
 #[test]
 fn a_release_is_approved_by_a_person_and_claimed_once() {
     let mut organism = Organism::start("release");
@@ -315,11 +345,9 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
     let next = release("aa01", "cc03");
     let approved = organism.approve("deputy", &next);
     assert_eq!(approved.code, Some(0), "{approved:#?}");
-    assert_eq!(claim(&next).code, Some(0));
     // An unknown outcome blocks the channel until a person decides what happened.
-    assert_eq!(report(&next, "outcome_unknown").code, Some(0));
-    let transaction = report(&next, "outcome_unknown").json()["transaction"].clone();
-    let transaction = transaction.as_str().expect("an id").to_owned();
+    let transaction = claim_once_and_report_unknown(&organism, &effector, &next);
+
     let blocked = release("aa01", "dd04");
     let approve = ["approve", &blocked, "--yes", "--wait", "3"];
     assert_ne!(organism.tool_as("approver", &[], &approve).code, Some(0));

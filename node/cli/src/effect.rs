@@ -4,8 +4,8 @@ use clap::Subcommand;
 use redlatch_client::answer::{Claimed, Reported};
 use redlatch_client::effect::Report;
 use redlatch_terminal::{Common, Done, output};
-use redlatch_types::IntentDigest;
 use redlatch_types::records::OutcomeKind;
+use redlatch_types::{Digest, IntentDigest};
 
 #[derive(Subcommand)]
 pub(crate) enum EffectCommand {
@@ -13,6 +13,9 @@ pub(crate) enum EffectCommand {
     Claim {
         /// Digest of the intent.
         intent: IntentDigest,
+        /// Succeed at most once, among all processes. Use it unless the changed system checks the token itself.
+        #[arg(long)]
+        once: bool,
     },
     /// Report how a claimed effect or its rollback ended.
     Report {
@@ -29,21 +32,29 @@ pub(crate) enum EffectCommand {
         /// Report the rollback that a stop ordered, instead of the effect. `done` means that the old head is restored.
         #[arg(long)]
         rollback: bool,
+        /// The effect key that `claim --once` has printed.
+        #[arg(long, value_name = "HEX", conflicts_with = "rollback")]
+        effect_key: Option<Digest>,
     },
 }
 
 pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
     let client = common.client("gate")?;
     match command {
-        EffectCommand::Claim { intent } => {
-            common.print(&client.claim_effect(intent).await?, claimed_text)
+        EffectCommand::Claim { intent, once: true } => {
+            common.print(&client.claim_effect_once(intent).await?, claimed_text)
         }
+        EffectCommand::Claim {
+            intent,
+            once: false,
+        } => common.print(&client.claim_effect(intent).await?, claimed_text),
         EffectCommand::Report {
             intent,
             outcome,
             head,
             detail,
             rollback,
+            effect_key,
         } => {
             let request = Report {
                 intent,
@@ -51,6 +62,7 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
                 head,
                 detail,
                 rollback,
+                effect_key,
             };
             common.print(&client.report_effect(&request).await?, reported_text)
         }

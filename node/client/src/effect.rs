@@ -12,6 +12,7 @@
 //!
 //! The effector passes the token to the resource that it changes. The resource must refuse every token that is not
 //! higher than the last one. A repeated claim is the same claim, because its key is derived from the marker.
+//! Ordinary programs check no token. For them a claim has a random key, and the journal refuses every other claim.
 //!
 //! The nodes are not trusted. The voters and the size of their majority come from the roster, which is proven from the
 //! genesis on. A recovery of the journal voids all earlier markers, also those that the journal still has. Effectors
@@ -35,7 +36,7 @@ use redlatch_types::records::{
     SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, IntentDigest, MarkerNumber, NodeId, TransactionId,
+    Bytes, Canonical, Digest, Envelope, IntentDigest, MarkerNumber, NodeId, Refusal, TransactionId,
 };
 
 use crate::answer::{Claimed, Reported};
@@ -60,6 +61,8 @@ pub struct Report {
     pub detail: String,
     /// Whether this is about the rollback that a stop ordered. `done` then means that the old head is restored.
     pub rollback: bool,
+    /// The key that [`Client::claim_effect_once`] has returned. Only that caller knows how the effect has ended.
+    pub effect_key: Option<Digest>,
 }
 
 /// A committed effect with a proven marker.
@@ -76,13 +79,30 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the effect is not committed, if a stop covers it, or if that is not known.
     pub async fn claim_effect(&self, intent: IntentDigest) -> Result<Claimed, Failure> {
+        self.claim_with(intent, None).await
+    }
+
+    /// Like [`Client::claim_effect`], but at most one call succeeds, among all processes. If the call claims the effect
+    /// and cannot permit it, the call reports the effect as failed.
+    ///
+    /// # Errors
+    /// As [`Client::claim_effect`], and `already_spent` after any other claim.
+    pub async fn claim_effect_once(&self, intent: IntentDigest) -> Result<Claimed, Failure> {
+        self.claim_with(intent, Some(random())).await
+    }
+
+    async fn claim_with(
+        &self,
+        intent: IntentDigest,
+        key: Option<Digest>,
+    ) -> Result<Claimed, Failure> {
         let client = &self.for_call().await?;
         let (signer, _) = client.signer().await?;
-        let voters = client.voters()?;
+        client.voters()?;
         // Without the actuator, a RED that no node has yet would go unnoticed.
         client.hold_line()?;
         let committed = Committed::fetch(client, intent).await?;
-        claim(client, &signer, &voters, intent, &committed).await
+        claim(client, &signer, intent, &committed, key).await
     }
 
     /// Reports how a claimed effect or its rollback ended.
@@ -94,17 +114,17 @@ impl Client {
         let (signer, _) = client.signer().await?;
         let target = match request.rollback {
             true => ReportTarget::of_rollback(client, &signer, request.intent).await?,
-            false => ReportTarget::of_effect(&Committed::fetch(client, request.intent).await?),
+            false => {
+                let committed = Committed::fetch(client, request.intent).await?;
+                ReportTarget::of_effect(&committed, &committed.claim(request.effect_key))
+            }
         };
-        let record = EffectOutcomeV1 {
-            transaction_id: target.transaction_id,
-            marker: target.marker,
-            claim_digest: target.claim_digest,
-            outcome: request.outcome,
-            observed_head: target.observed(request.outcome, request.head.as_deref())?,
-            detail: Text::lossy(&request.detail),
-        };
-        report(client, &signer, &record).await
+        let record = target.record(request.outcome, request.head.as_deref(), &request.detail)?;
+        let reported = report(client, &signer, &record).await;
+        reported.map_err(|failure| match failure.refusal {
+            Some(Refusal::WrongState) if !request.rollback => failure.hint("report only a claimed effect; after claim --once, pass the --effect-key that it has printed"),
+            _ => failure,
+        })
     }
 }
 
@@ -152,18 +172,20 @@ impl Committed {
         }
     }
 
-    /// Builds the claim. It is always the same for the same effect.
-    fn claim(&self) -> EffectClaimV1 {
+    /// Builds the claim. Without a key, it is always the same for the same effect.
+    fn claim(&self, key: Option<Digest>) -> EffectClaimV1 {
         let marker = &self.marker;
         EffectClaimV1 {
             transaction_id: marker.transaction_id,
             marker: marker.marker,
             resource_id: self.intent.payload.resource().id(),
-            effect_key: Digest::of_parts(&[
-                b"redlatch/v1/effect-key\0",
-                &marker.transaction_id.0.0,
-                &marker.marker.0.to_be_bytes(),
-            ]),
+            effect_key: key.unwrap_or_else(|| {
+                Digest::of_parts(&[
+                    b"redlatch/v1/effect-key\0",
+                    &marker.transaction_id.0.0,
+                    &marker.marker.0.to_be_bytes(),
+                ])
+            }),
         }
     }
 }
@@ -192,12 +214,12 @@ fn not_committed() -> Failure {
 async fn claim(
     client: &Client,
     signer: &Signer,
-    voters: &[(NodeId, &str)],
     intent: IntentDigest,
     committed: &Committed,
+    key: Option<Digest>,
 ) -> Result<Claimed, Failure> {
     let (old, new) = committed.swap()?;
-    let claim = committed.claim();
+    let claim = committed.claim(key);
     let first_number = client.rosters().first_number();
     check_history(claim.marker, first_number).map_err(GateError::from)?;
     let fresh = Bounds::default().hold_line_freshness;
@@ -213,18 +235,27 @@ async fn claim(
     }
     let scope = *client.signed_status().await?.scope();
     let command = RawCommand::ClaimEffect(signer.seal(scope, &claim));
-    match submit(client, &command).await? {
-        Accepted::EffectClaimed(marker) if marker == claim.marker => {}
-        other => return Err(unexpected_answer(&other)),
-    }
     let token = Token {
         history: committed.history,
         marker: claim.marker,
     };
-    check_nodes(client, voters, intent, token).await?;
-    // Ask the actuator last, because its answer may be the least old.
-    let permitted = client.permits(&committed.intent, fresh).await;
-    permitted.map_err(not_permitted)?;
+    match submit(client, &command).await {
+        Ok(Accepted::EffectClaimed(marker)) if marker == claim.marker => {}
+        Ok(other) => return Err(unexpected_answer(&other)),
+        Err(failure) => return Err(not_claimed(failure, intent, key)),
+    }
+    let permitted = async {
+        check_nodes(client, &client.voters()?, intent, token).await?;
+        // Ask the actuator last, because its answer may be the least old.
+        let permitted = client.permits(&committed.intent, fresh).await;
+        permitted.map_err(not_permitted)
+    };
+    match permitted.await {
+        Err(failure) if key.is_some() => {
+            return Err(give_up(client, signer, committed, &claim, failure).await);
+        }
+        other => other?,
+    }
     Ok(Claimed {
         intent: intent.to_string(),
         history: token.history.into(),
@@ -233,6 +264,43 @@ async fn claim(
         resource: committed.intent.payload.resource().to_string(),
         old: hex::encode(&old.0),
         new: hex::encode(&new.0),
+    })
+}
+
+/// Extends the failure of the claim itself. Another process may have the effect, so this one must report nothing.
+fn not_claimed(failure: Failure, intent: IntentDigest, key: Option<Digest>) -> Failure {
+    let show = format!("redlatch intent show {intent}");
+    match (failure.refusal, key) {
+        (Some(Refusal::AlreadySpent), _) => failure.hint(format!("do not carry out the effect: {show} says how far it is")),
+        (None, Some(key)) => failure.hint(format!(
+            "{CLAIM_AGAIN}; if that is refused, and -o json of {show} has the effect key {key}, report it as failed"
+        )),
+        _ => failure,
+    }
+}
+
+/// Frees the resource of a claim that no later call can repeat. The effect has not begun.
+async fn give_up(
+    client: &Client,
+    signer: &Signer,
+    committed: &Committed,
+    claim: &EffectClaimV1,
+    failure: Failure,
+) -> Failure {
+    client.restart_deadline();
+    let reported = async {
+        let target = ReportTarget::of_effect(committed, claim);
+        report(
+            client,
+            signer,
+            &target.record(OutcomeKind::Failed, None, "not permitted after its claim")?,
+        )
+        .await
+    };
+    let (intent, key) = (committed.marker.intent_digest, claim.effect_key);
+    failure.hint(match reported.await {
+        Ok(_) => "do not carry out the effect: it is reported as failed, so propose it again".to_owned(),
+        Err(_) => format!("do not carry out the effect; run redlatch effect report {intent} failed --effect-key {key}"),
     })
 }
 
@@ -304,8 +372,7 @@ struct ReportTarget {
 }
 
 impl ReportTarget {
-    fn of_effect(committed: &Committed) -> ReportTarget {
-        let claim = committed.claim();
+    fn of_effect(committed: &Committed, claim: &EffectClaimV1) -> ReportTarget {
         let heads = committed.intent.payload.swap();
         let (failed, done) =
             heads.map_or_else(Default::default, |(old, new)| (old.clone(), new.clone()));
@@ -355,6 +422,22 @@ impl ReportTarget {
             claim_digest: order.digest(),
             done: order.old,
             failed: order.new,
+        })
+    }
+
+    fn record(
+        &self,
+        outcome: OutcomeKind,
+        head: Option<&str>,
+        detail: &str,
+    ) -> Result<EffectOutcomeV1, Failure> {
+        Ok(EffectOutcomeV1 {
+            transaction_id: self.transaction_id,
+            marker: self.marker,
+            claim_digest: self.claim_digest,
+            outcome,
+            observed_head: self.observed(outcome, head)?,
+            detail: Text::lossy(detail),
         })
     }
 

@@ -118,7 +118,7 @@ pub struct Claimed {
     /// The fencing token is the history followed by the marker.
     pub history: Decimal,
     pub marker: Decimal,
-    /// The same for each repetition of the claim, so that the resource can recognize one.
+    /// The same for each repetition of the claim, so that the resource can recognize one. Random with `--once`.
     pub effect_key: String,
     pub resource: String,
     pub old: String,

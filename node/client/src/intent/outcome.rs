@@ -240,7 +240,7 @@ impl IntentOutcome {
                 Some(format!("redlatch land … --intent {digest}"))
             }
             IntentOutcome::Committed(_) if intent.action.is_external() => {
-                Some(format!("redlatch effect claim {digest}"))
+                Some(format!("redlatch effect claim --once {digest}"))
             }
             IntentOutcome::Lapsed => hint(Refusal::EffectLapsed),
             IntentOutcome::Withheld => hint(Refusal::RedLatched),
