@@ -1,19 +1,35 @@
 #!/usr/bin/env bash
-# Runs the tests in tests/interop, which need programs that the distribution lacks. micromamba installs these programs
-# from conda-forge into the target directory, once. `make interop` runs this file.
+# Runs the tests in tests/interop, which need programs that the distribution lacks. It installs these programs
+# from conda-forge, PyPI and npm into the target directory, once. `make interop` runs this file.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
 
-gitea=1.25.5
-programs="$CARGO_TARGET_DIR/interop/gitea-$gitea"
-if [ ! -x "$programs/bin/gitea" ]; then
+# conda PREFIX ARGUMENT...
+conda() {
     if ! command -v micromamba >/dev/null 2>&1; then
         echo "interop: micromamba is missing: install it from https://mamba.readthedocs.io" >&2
         exit 2
     fi
+    micromamba create --quiet --yes --prefix "$1" --channel conda-forge "${@:2}"
+}
+
+gitea=1.25.5
+programs="$CARGO_TARGET_DIR/interop/gitea-$gitea"
+if [ ! -x "$programs/bin/gitea" ]; then
     # Gitea uses the git of this system.
-    micromamba create --quiet --yes --prefix "$programs" --channel conda-forge --no-deps "gitea=$gitea"
+    conda "$programs" --no-deps "gitea=$gitea"
+fi
+
+of_pypi=(mcp==2.4.1 schemathesis==4.32.5 mypy==2.5.0 ruff==0.17.8)
+of_npm=(@modelcontextprotocol/sdk@1.32.3 typescript@7.1.2 @types/node@20.19.43 prettier@3.10.3)
+export AGENT_CLIENTS="$CARGO_TARGET_DIR/interop/agents"
+if [ "$(cat "$AGENT_CLIENTS/installed" 2>/dev/null)" != "${of_pypi[*]} ${of_npm[*]}" ]; then
+    rm -rf "$AGENT_CLIENTS"
+    conda "$AGENT_CLIENTS" python=3.12 pip
+    "$AGENT_CLIENTS/bin/python" -m pip install --quiet --root-user-action ignore "${of_pypi[@]}"
+    npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$AGENT_CLIENTS" "${of_npm[@]}"
+    echo "${of_pypi[*]} ${of_npm[*]}" >"$AGENT_CLIENTS/installed"
 fi
 
 # conda-forge has no promtool. Debian 12 packs it with a server, so the package is unpacked and not installed.

@@ -1,5 +1,7 @@
 //! Named checks with real runners: from `redlatch dev --repo` to a landing, races, outages, stops and missions.
 
+mod door;
+
 use std::io::Write;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

@@ -16,6 +16,7 @@ use crate::disk::DiskMonitor;
 use crate::dispatch::Dispatch;
 use crate::metrics::NodeMetrics;
 use crate::pending_reds::PendingReds;
+use crate::presence::Presence;
 use crate::service::StateDigestCache;
 
 /// Most client commands whose signatures are checked at once. More would not be faster, and every
@@ -48,6 +49,8 @@ pub(crate) struct NodeContext<E> {
     pub(crate) support: Mutex<Support>,
     /// Which runner runs which job.
     pub(crate) dispatch: Mutex<Dispatch>,
+    /// Which agents have called recently.
+    pub(crate) presence: Mutex<Presence>,
     /// Clients for verifiers and sentinel. Set by `NodeProcess::coordinate`.
     pub(crate) parties: OnceLock<Arc<PartyClients>>,
     /// Whether too few witnesses have cosigned the last head that this node sent them.

@@ -168,6 +168,7 @@ impl<E: Engine> NodeProcess<E> {
             progress: Progress::default(),
             support: Mutex::default(),
             dispatch: Mutex::default(),
+            presence: Mutex::default(),
             parties: OnceLock::new(),
             witnesses_missing: AtomicBool::new(false),
             state_digest_cache: StateDigestCache::default(),

@@ -20,7 +20,7 @@ mod read;
 mod submit;
 mod support;
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use redlatch_link::transport;
 use redlatch_link::world::Monotonic;
@@ -169,6 +169,26 @@ impl<E: Engine> Authority for AuthorityService<E> {
     ) -> Result<Response<v1::WorkResponse>, Status> {
         let caller = self.caller(&request, Access::Enrolled)?;
         checks::work(&self.0, &caller, request.into_inner()).map(Response::new)
+    }
+
+    async fn presence(
+        &self,
+        request: Request<v1::PresenceRequest>,
+    ) -> Result<Response<v1::PresenceResponse>, Status> {
+        let caller = self.caller(&request, Access::Enrolled)?;
+        let mut presence = self
+            .0
+            .presence
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let now = Monotonic::now();
+        if let Some(own) = request.into_inner().own {
+            let noted = presence.note(&caller.name, own, now);
+            noted.map_err(|limits| NoAnswer::Invalid.status(limits))?;
+        }
+        Ok(Response::new(v1::PresenceResponse {
+            present: presence.list(now),
+        }))
     }
 
     async fn support(

@@ -4,7 +4,7 @@ use crate::finding::{Finding, assert_no_findings, places};
 use crate::source::{self, Source};
 
 /// Source folders of the crates that are also built for macOS.
-const PORTABLE: [&str; 11] = [
+const PORTABLE: [&str; 12] = [
     "proto/base/src/",
     "proto/service/src/",
     "proto/link/src/",
@@ -14,6 +14,7 @@ const PORTABLE: [&str; 11] = [
     "node/client/src/",
     "node/terminal/src/",
     "node/console/src/",
+    "node/door/src/",
     "node/admin/src/",
     "node/cli/src/",
 ];

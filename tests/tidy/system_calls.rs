@@ -61,6 +61,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         // lowers the priority of one thread for good.
         allowed_files: &[
             "node/terminal/src/output.rs",
+            "node/door/src/input.rs",
             "node/runner/src/sandbox/mod.rs",
             "node/lab/src/bench/beside/stop.rs",
         ],

@@ -8,18 +8,20 @@ use redlatch_link::file::FileError;
 use redlatch_terminal::{Done, output};
 
 /// Every command under its heading, daily work first.
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Work",
         &[
             "land", "check", "mission", "gate", "intent", "propose", "effect",
         ],
     ),
+    ("Connect an agent", &["attach", "mcp", "serve", "hook"]),
     ("Decide and stop", &["console", "approve", "decline", "red"]),
     (
         "Inspect",
         &[
             "status",
+            "manifest",
             "journal",
             "receipt",
             "governance",

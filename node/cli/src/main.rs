@@ -22,6 +22,7 @@ mod intent;
 mod journal;
 mod key;
 mod land;
+mod manifest;
 mod mission;
 mod propose;
 mod receipt;
@@ -84,6 +85,8 @@ enum Command {
     },
     /// Show the nodes, and everything that is stopped (exit code 2 if anything is stopped).
     Status(status::StatusArguments),
+    /// Show what is known about the organism, with source and age, and which agents are present.
+    Manifest,
     /// See what waits for a decision, decide and stop, in a browser on this computer.
     Console(redlatch_console::Console),
     /// Save the journal, and check what was saved.
@@ -156,6 +159,14 @@ enum Command {
     },
     /// Land a commit on a branch that a gate protects.
     Land(land::Land),
+    /// Add redlatch's tools to an agent's host, in the files of this project.
+    Attach(redlatch_door::Attach),
+    /// Serve the tools for an agent over MCP, on standard input and output.
+    Mcp(redlatch_door::Mcp),
+    /// Serve the tools for an agent over REST.
+    Serve(redlatch_door::Serve),
+    /// Judge a tool call for an agent's host (exit code 2 blocks it). `attach --hook` installs this.
+    Hook(redlatch_door::Hook),
     /// Show the named checks of a commit, and their logs.
     Check {
         #[command(subcommand)]
@@ -316,6 +327,11 @@ async fn run(arguments: Arguments) -> Done {
         Command::Doctor(arguments) => doctor::run(&arguments, common.output).await,
         Command::Certificate { command } => found::renew::run(&command, common.output),
         Command::Status(arguments) => status::run(&arguments, &common).await,
+        Command::Manifest => manifest::run(&common).await,
+        Command::Attach(arguments) => arguments.run(&common).await,
+        Command::Mcp(arguments) => arguments.run(&common).await,
+        Command::Serve(arguments) => arguments.run(&common).await,
+        Command::Hook(arguments) => arguments.run(&common).await,
         Command::Console(arguments) => redlatch_console::run(arguments, &common).await,
         Command::Snapshot { command } => snapshot::run(&command, &common).await,
         Command::Journal { command } => journal::run(&command, &common).await,

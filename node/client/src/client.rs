@@ -26,7 +26,7 @@ use redlatch_types::event::{Event, Reply};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::receipt::{Receipt, ReceiptError, verify_for};
 use redlatch_types::records::{
-    ClientIdentityV1, GenesisV1, RosterNode, SovereignActionIntentV1, StatusV1,
+    ClientIdentityV1, GenesisV1, Ingress, RosterNode, SovereignActionIntentV1, StatusV1,
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{
@@ -83,6 +83,8 @@ pub struct Client {
     /// The newest roster that any clone has proven.
     followed: Arc<Mutex<Option<Followed>>>,
     reporter: Reporter,
+    /// The channel that proposals name.
+    ingress: Ingress,
     /// Total time that the nodes may take for all answers.
     deadline: Duration,
     /// Time that they have taken so far, in microseconds.
@@ -111,6 +113,7 @@ impl Clone for Client {
             rosters: Arc::clone(&self.rosters),
             followed: Arc::clone(&self.followed),
             reporter: self.reporter.clone(),
+            ingress: self.ingress,
             deadline: self.deadline,
             spent: AtomicU64::new(0),
             older_digests: self.older_digests.clone(),
@@ -173,6 +176,7 @@ impl Client {
             rosters: Arc::new(rosters),
             followed: Arc::default(),
             reporter: Reporter::default(),
+            ingress: Ingress::Cli,
             deadline: DEADLINE,
             spent: AtomicU64::new(0),
             older_digests: Vec::new(),
@@ -584,7 +588,12 @@ impl Client {
             )
             .hint("set `signing_key` to the key of an enrolled subject")
         })?;
-        Ok(Signer { subject, key })
+        let ingress = self.ingress;
+        Ok(Signer {
+            subject,
+            key,
+            ingress,
+        })
     }
 
     /// Fetches the current rules and parties from any node. They are not proven.

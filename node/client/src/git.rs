@@ -595,7 +595,7 @@ pub fn listed_refs(listed: &[u8]) -> Refs {
 
 /// The full name of a ref that a user typed: `main` and `heads/main` mean `refs/heads/main`. A name below `refs/` and an
 /// empty name stay as they are.
-pub(crate) fn full_ref(name: &str) -> String {
+pub fn full_ref(name: &str) -> String {
     if name.is_empty() || name.starts_with("refs/") {
         return name.to_owned();
     }

@@ -15,8 +15,8 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::Submitted;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, Ingress, LandPayload, ProposalV1,
-    RollbackPlan, Text, WithdrawalV1,
+    ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, LandPayload, ProposalV1, RollbackPlan,
+    Text, WithdrawalV1,
 };
 use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
 
@@ -253,7 +253,7 @@ pub fn proposal(
         expires_at: 0,
         effect_deadline_ms: EFFECT_DEADLINE_MS,
         mission_id_optional: None,
-        ingress: Ingress::Cli,
+        ingress: signer.ingress,
         asks_persons_optional: None,
         base_optional: None,
         waived_checks: Vec::new(),

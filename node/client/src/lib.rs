@@ -38,6 +38,7 @@ pub mod intent;
 pub mod journal;
 pub mod land;
 mod limits;
+pub mod manifest;
 pub mod mission;
 mod progress;
 pub mod propose;

@@ -12,6 +12,7 @@
 //! Raising a RED needs only the sentinel. Each order has an id, and the same id always leads to the same RED. So an
 //! order can be repeated safely if its outcome is unknown.
 
+mod own;
 mod report;
 mod scope;
 pub mod show;

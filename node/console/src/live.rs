@@ -16,7 +16,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_client::answer::{EventView, Hold, Outbox, State, Status, View};
+use futures::future::OptionFuture;
+use redlatch_client::answer::{EventView, Hold, Manifest, Outbox, State, Status, View};
 use redlatch_client::approve::person::Person;
 use redlatch_client::in_force::InForce;
 use redlatch_client::red::show;
@@ -59,6 +60,8 @@ pub(crate) struct LiveView {
     pub(crate) held: Option<View<Hold>>,
     /// The sentinel's open REDs. `None` if the console's key may not ask.
     pub(crate) outbox: Option<View<Outbox>>,
+    /// `None` if the latest attempt to read it has failed.
+    pub(crate) manifest: Option<Manifest>,
     /// The intents that are not over, the latest first.
     pub(crate) intents: Vec<v1::LiveIntent>,
     /// The live missions. `None` if no node has listed them.
@@ -234,17 +237,19 @@ impl Reader {
         let asked_at = self.parties_asked_at;
         let is_due = asked_at.is_none_or(|it| it.elapsed() >= PARTY_INTERVAL);
         let known = view.missions.as_deref().unwrap_or_default();
-        let (report, intents, missions, outbox, held) = futures::join!(
+        let (report, intents, missions, outbox, held, manifest) = futures::join!(
             status::of_nodes(client),
             client.nodes.intents(client.deadline()),
             missions::read(client, &self.rules, known),
             ask_if(is_due && self.may_ask[0], show::outbox(client)),
             ask_if(is_due && self.may_ask[1], show::hold(client)),
+            OptionFuture::from(is_due.then(|| client.manifest())),
         );
         if is_due {
             self.may_ask = [outbox.is_some(), held.is_some()];
             self.parties_asked_at = Some(Monotonic::now());
             (view.outbox, view.held) = (outbox, held);
+            view.manifest = manifest.and_then(Result::ok);
         }
         // Everything else counts also without the missions.
         view.missions = missions.ok();

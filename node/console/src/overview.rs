@@ -80,6 +80,7 @@ fn overview(context: &ConsoleContext) -> Markup {
         (transactions(context, &view, &under_way))
         (recent(context, &view))
         (nodes(&view))
+        (manifest(&view))
     }
 }
 
@@ -336,6 +337,45 @@ fn nodes(view: &LiveView) -> Markup {
     }
 }
 
+/// The agents that are present, and the facts of the manifest.
+fn manifest(view: &LiveView) -> Markup {
+    let Some(manifest) = &view.manifest else {
+        return html! {};
+    };
+    let agents = html! {
+        @for it in &manifest.present {
+            tr {
+                th scope="row" { (escape::value(&it.subject)) }
+                td { (escape::value(&it.ingress)) }
+                td { (escape::line(&it.activity)) }
+                td { (it.age_ms.0 / 1_000) " s ago" }
+            }
+        }
+    };
+    let facts = html! {
+        @for it in &manifest.facts {
+            tr.missing[it.freshness != "fresh"] {
+                th scope="row" { (it.name) }
+                td { (escape::line(it.value.as_deref().unwrap_or_default())) }
+                td { (it.freshness) }
+                td { (escape::line(&it.source)) @if let Some(revision) = it.revision { ", revision " (revision.0) } }
+            }
+        }
+    };
+    html! {
+        @if !manifest.present.is_empty() {
+            section aria-labelledby="agents" {
+                h2 #agents { "Agents that are present" }
+                (table("Agents", ["Agent", "Connection", "Its last call", "Heard"], &agents))
+            }
+        }
+        section aria-labelledby="manifest" {
+            h2 #manifest { "Manifest" }
+            (table("Facts", ["Fact", "Value", "Freshness", "Source"], &facts))
+        }
+    }
+}
+
 fn node_row(node: &Node) -> Markup {
     let (state, note) = match &node.unreachable {
         Some(why) => ("no answer", why.as_str()),
@@ -357,6 +397,22 @@ mod tests {
     use super::super::missions::tests::judged_by_alice;
     use super::super::tests::context;
     use super::*;
+
+    #[test]
+    fn shows_what_an_agent_says_it_does_as_text() {
+        let agent = serde_json::json!({
+            "subject": "robin", "instance": "", "ingress": "mcp", "activity": "<b>land", "age_ms": "2000", "time_to_live_ms": "1",
+        });
+        let manifest = serde_json::json!({
+            "schema": "", "organism_id": "", "generated_at": "", "manifest_sha256": "", "facts": [], "present": [agent],
+        });
+        let view = LiveView {
+            manifest: serde_json::from_value(manifest).ok(),
+            ..running()
+        };
+        let page = overview(&context(false, view)).into_string();
+        assert!(page.contains("<td>&lt;b&gt;land</td><td>2 s ago"), "{page}");
+    }
 
     #[test]
     fn shows_first_what_waits_and_links_to_it() {

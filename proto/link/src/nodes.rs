@@ -25,6 +25,7 @@ mod call;
 mod checks;
 mod intents;
 mod missions;
+mod presence;
 pub mod rosters;
 mod subjects;
 mod submit;

@@ -18,3 +18,11 @@ pub struct InstalledParty {
     /// Whether the process accepts its configuration. `None` if the program is not on this host.
     pub checked: Option<bool>,
 }
+
+/// `attach`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct Attached {
+    pub host: String,
+    /// The files that were written or removed, below the project's root.
+    pub changed: Vec<String>,
+}

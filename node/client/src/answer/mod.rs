@@ -26,6 +26,7 @@ mod host;
 mod install;
 mod intent;
 mod intent_report;
+mod manifest;
 mod mission;
 mod receipt;
 mod recovery;
@@ -62,13 +63,14 @@ pub use host::{
     AskedPeer, Diagnosis, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity,
     Trouble,
 };
-pub use install::InstalledParty;
+pub use install::{Attached, InstalledParty};
 pub use intent::{
     Approved, Attested, Claimed, CreatedAuthenticator, Declined, EnrolledPasskeys, GateClaim,
     GateClaims, GateIdentity, Installed, Landed, Level, LiveIntent, LiveIntents, NewKey,
     OpenClaims, Proposed, Reported, Submitted,
 };
 pub use intent_report::{Advice, Decision, Finding, IntentLeaf, IntentReport, Sentinel, Vote};
+pub use manifest::{Fact, Manifest, Present};
 pub use mission::{
     ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent,
     MissionReport, NextStep,
@@ -132,6 +134,7 @@ answers![
     Admitted,
     AppliedAct,
     Approved,
+    Attached,
     Attested,
     ComparedRows,
     Comparison,
@@ -165,6 +168,7 @@ answers![
     ListedJournals,
     LiveIntents,
     LiveMissions,
+    Manifest,
     MissionChanged,
     MissionReport,
     NextStep,

@@ -304,6 +304,10 @@ structures! {
     }
     GrowthReport { clients, points }
     Process { name, role, pid, log, listen }
+    Manifest { schema, organism_id, generated_at, facts, present, manifest_sha256 }
+    Fact { name, freshness, value, source, revision, digest, age_ms }
+    Present { subject, instance, ingress, activity, age_ms, time_to_live_ms }
+    Attached { host, changed }
     Proof { receipt }
     Raised { outbox_epoch, order_id, scope, note }
     Readings { reds }
@@ -522,7 +526,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 68, "{visited:?}");
+    assert_eq!(visited.len(), 70, "{visited:?}");
 }
 
 #[test]

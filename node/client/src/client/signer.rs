@@ -3,12 +3,12 @@
 use redlatch_link::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, MissionCommandV1,
-    ProposalV1, WithdrawalV1,
+    CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, Ingress,
+    MissionCommandV1, ProposalV1, WithdrawalV1,
 };
 use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
 
-use super::Stamp;
+use super::{Client, Stamp};
 use crate::client::request::Request;
 use crate::failure::Failure;
 
@@ -17,6 +17,19 @@ pub struct Signer {
     /// The subject's enrolment record.
     pub subject: ClientIdentityV1,
     pub(super) key: SigningKey,
+    /// The channel that its proposals name.
+    pub(crate) ingress: Ingress,
+}
+
+impl Client {
+    /// A client with the same connections, whose proposals name this channel. Policies can read it.
+    #[must_use]
+    pub fn with_ingress(&self, ingress: Ingress) -> Client {
+        Client {
+            ingress,
+            ..self.clone()
+        }
+    }
 }
 
 impl Signer {

@@ -314,6 +314,10 @@ impl Authority for Node {
         Ok(Response::new(Default::default()))
     }
 
+    async fn presence(&self, _: Request<v1::PresenceRequest>) -> Answer<v1::PresenceResponse> {
+        Err(Status::unimplemented("as a node of an earlier build"))
+    }
+
     async fn gate_work(&self, _: Request<v1::GateWorkRequest>) -> Answer<v1::GateWorkResponse> {
         Err(Status::unimplemented("as a node of an earlier build"))
     }

@@ -1,0 +1,51 @@
+//! `redlatch manifest`.
+
+use redlatch_client::answer::{Decimal, Fact, Manifest, Present};
+use redlatch_client::describe::short;
+use redlatch_terminal::{Common, Done, output};
+
+pub(crate) async fn run(common: &Common) -> Done {
+    common.print(&common.client("operator")?.manifest().await?, text)
+}
+
+fn text(manifest: &Manifest) -> String {
+    let seconds = |ms: Decimal| format!("{} s", ms.0 / 1_000);
+    let fact = |it: &Fact| {
+        vec![
+            it.name.clone(),
+            it.freshness.clone(),
+            it.age_ms.map(seconds).unwrap_or_default(),
+            it.source.clone(),
+            it.revision.map(|it| it.to_string()).unwrap_or_default(),
+            it.digest.as_deref().map(short).unwrap_or_default(),
+            it.value.clone().unwrap_or_default(),
+        ]
+    };
+    let agent = |it: &Present| {
+        vec![
+            it.subject.clone(),
+            it.ingress.clone(),
+            it.instance.clone(),
+            seconds(it.age_ms),
+            it.activity.clone(),
+        ]
+    };
+    let headings = [
+        "FACT",
+        "FRESHNESS",
+        "AGE",
+        "SOURCE",
+        "REVISION",
+        "DIGEST",
+        "DETAIL",
+    ];
+    let facts = output::table(&headings, &Vec::from_iter(manifest.facts.iter().map(fact)));
+    if manifest.present.is_empty() {
+        return facts;
+    }
+    let agents = Vec::from_iter(manifest.present.iter().map(agent));
+    format!(
+        "{facts}\n{}",
+        output::table(&["AGENT", "VIA", "INSTANCE", "AGE", "ACTIVITY"], &agents)
+    )
+}

@@ -1,0 +1,55 @@
+//! The JSON answer of `manifest`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Decimal;
+
+/// What is known about the organism, and how well.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Manifest {
+    /// Always `OrganismManifestV1`.
+    pub schema: String,
+    pub organism_id: String,
+    /// RFC 3339 in UTC.
+    pub generated_at: String,
+    pub facts: Vec<Fact>,
+    /// The agents that have an MCP or REST server running.
+    pub present: Vec<Present>,
+    /// SHA-256 of this object as one line of JSON, with this member empty.
+    pub manifest_sha256: String,
+}
+
+/// One fact, as its source has reported it. Nothing proves it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Fact {
+    pub name: String,
+    /// `fresh`, `stale` or `unknown`.
+    pub freshness: String,
+    /// Absent if it is unknown, like all later members but `source`.
+    pub value: Option<String>,
+    pub source: String,
+    /// An epoch, or the size of the journal.
+    #[schemars(with = "Option<String>")]
+    pub revision: Option<Decimal>,
+    /// SHA-256 of the record, or else of `value`.
+    pub digest: Option<String>,
+    #[schemars(with = "Option<String>")]
+    pub age_ms: Option<Decimal>,
+}
+
+/// One connection of an agent.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Present {
+    pub subject: String,
+    /// Tells the connections of one subject apart.
+    pub instance: String,
+    /// `mcp` or `rest`.
+    pub ingress: String,
+    /// What the agent says that it does.
+    pub activity: String,
+    #[schemars(with = "String")]
+    pub age_ms: Decimal,
+    #[schemars(with = "String")]
+    pub time_to_live_ms: Decimal,
+}

@@ -1,0 +1,329 @@
+//! `redlatch attach`: adds the MCP server, an instruction and the hook to the files of a project, or removes them.
+
+mod edit;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use redlatch_client::answer::Attached;
+use redlatch_client::git::Git;
+use redlatch_client::{ExitCode, Failure, environment};
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_terminal::{Common, Done, output};
+
+use crate::context;
+use crate::host::Host;
+use crate::words::usage;
+
+/// How long the nodes may take to say whose key this is.
+const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// Options of `redlatch attach`.
+#[derive(Args)]
+pub struct Attach {
+    /// The agent's host.
+    host: Host,
+    /// Also block the agent's tool calls while a stop covers it, and its pushes to protected branches.
+    #[arg(long)]
+    hook: bool,
+    /// Remove what this command has added.
+    #[arg(long, conflicts_with = "hook")]
+    undo: bool,
+}
+
+/// The edited files of a project, by their real paths: the text before, and after. An absent file is empty.
+struct Edits {
+    root: PathBuf,
+    files: BTreeMap<PathBuf, (String, String)>,
+}
+
+impl Attach {
+    /// Edits the files of the project in the current folder. If one cannot be edited, none changes.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the file, or if the configuration is not an agent's.
+    pub async fn run(&self, common: &Common) -> Done {
+        let command = match self.undo {
+            true => None,
+            false => Some(command(common).await?),
+        };
+        let root = Git::in_folder(Path::new(".")).line(&["rev-parse", "--show-toplevel"]);
+        let root = root
+            .map_err(|error| Failure::from(error).hint("run this command in the agent's clone"))?;
+        let root = Path::new(&root)
+            .canonicalize()
+            .map_err(FileError::io("find", Path::new(&root)))?;
+        let mut edits = Edits {
+            root,
+            files: BTreeMap::new(),
+        };
+        self.plan(&mut edits, command.as_deref())?;
+        self.keep_hook_out_of_commits(&mut edits)?;
+        let answer = Attached {
+            host: self.host.layout().name.to_owned(),
+            changed: edits.write()?,
+        };
+        common.print(&answer, |it| match it.changed.as_slice() {
+            [] => "nothing to change\n".to_owned(),
+            changed => output::lines(&Vec::from_iter(
+                changed.iter().map(|it| ("changed", it.clone())),
+            )),
+        })?;
+        if !self.undo {
+            output::note(&format!(
+                "next: start {} in this project, and let it trust these settings",
+                answer.host
+            ));
+        }
+        Ok(0)
+    }
+
+    /// The hook names paths of this machine. In any other clone it would block every call.
+    fn keep_hook_out_of_commits(&self, edits: &mut Edits) -> Result<(), Failure> {
+        let (git, hooks) = (Git::in_folder(&edits.root), self.host.layout().hooks);
+        let has_hook = edit::has_hook(self.host, &edits.read(hooks)?.1);
+        if has_hook && !git.line(&["ls-files", hooks])?.is_empty() {
+            output::note(&format!(
+                "warning: git tracks {hooks}. Do not commit the hook: it blocks every call elsewhere"
+            ));
+        }
+        let exclude = git.line(&[
+            "rev-parse",
+            "--path-format=absolute",
+            "--git-path",
+            "info/exclude",
+        ])?;
+        let lines = format!("\n# redlatch attach\n/{hooks}\n");
+        edits.change(&exclude, |text| {
+            Ok(match (has_hook, text.contains(&lines)) {
+                (true, true) => text.to_owned(),
+                (true, false) => format!("{text}{lines}"),
+                (false, _) => text.replace(&lines, ""),
+            })
+        })
+    }
+
+    /// `command` starts the tool as the agent. Without it, the edits remove everything.
+    fn plan(&self, edits: &mut Edits, command: Option<&[String]>) -> Result<(), Failure> {
+        let (host, layout) = (self.host, self.host.layout());
+        edits.change(layout.servers, |text| edit::server(host, text, command))?;
+        // An installed hook follows the new command.
+        if self.hook || edit::has_hook(host, &edits.read(layout.hooks)?.1) {
+            edits.change(layout.hooks, |text| edit::hook(host, text, command))?;
+        }
+        // Hosts can share one file of instructions, also through a link.
+        let own = edits.real_path(layout.instructions)?;
+        let is_shared = Host::value_variants().iter().any(|other| {
+            let is_attached = edits
+                .read(other.layout().servers)
+                .is_ok_and(|(_, text)| edit::has_server(*other, &text));
+            is_attached
+                && edits
+                    .real_path(other.layout().instructions)
+                    .is_ok_and(|it| it == own)
+        });
+        edits.change(layout.instructions, |text| {
+            edit::instruction(text, is_shared)
+        })
+    }
+}
+
+/// The program and its global options. Hosts start it in other folders, and without this shell's variables.
+async fn command(common: &Common) -> Result<Vec<String>, Failure> {
+    let common = context::absolute(common)?;
+    let client = common.client("agent")?.with_deadline(IDENTITY_TIMEOUT);
+    match context::check_agent(&client).await {
+        Err(failure) if failure.code != ExitCode::Unavailable => return Err(failure),
+        _ => {}
+    }
+    let own = std::env::current_exe().and_then(|it| it.canonicalize());
+    let own = own.map_err(FileError::io("find", Path::new("redlatch")))?;
+    let folders = environment::variable("PATH").unwrap_or_default();
+    let found =
+        std::env::split_paths(&folders).find_map(|it| it.join("redlatch").canonicalize().ok());
+    let program = if found.as_ref() == Some(&own) {
+        PathBuf::from("redlatch")
+    } else {
+        own
+    };
+    let mut words = vec![program];
+    match (common.config, common.dir) {
+        (Some(file), _) => words.extend(["--config".into(), file]),
+        (None, Some(folder)) => {
+            words.extend(["--dir".into(), folder]);
+            words.extend(
+                common
+                    .subject
+                    .into_iter()
+                    .flat_map(|it| ["--as".into(), it.into()]),
+            );
+        }
+        (None, None) => {
+            return Err(usage("the host needs a configuration file").hint("pass --config or --dir"));
+        }
+    }
+    let text = |it: PathBuf| {
+        it.into_os_string()
+            .into_string()
+            .map_err(|it| usage(format!("the path {it:?} is not UTF-8")))
+    };
+    words.into_iter().map(text).collect()
+}
+
+impl Edits {
+    /// Follows links, but not out of the project: a cloned repository must not choose which files are written.
+    fn real_path(&self, name: &str) -> Result<PathBuf, Failure> {
+        let mut path = self.root.clone();
+        for part in Path::new(name) {
+            path.push(part);
+            if path.is_symlink() {
+                let real = path.canonicalize().ok();
+                path = real
+                    .filter(|it| {
+                        it.starts_with(&self.root) && !it.starts_with(self.root.join(".git"))
+                    })
+                    .ok_or_else(|| {
+                        usage(format!(
+                            "{} is a link that leads to no file of this project",
+                            path.display()
+                        ))
+                        .hint("replace the link, or edit the file by hand")
+                    })?;
+            }
+        }
+        Ok(path)
+    }
+
+    /// The real path of a file, and its text with the edits so far.
+    fn read(&self, name: &str) -> Result<(PathBuf, String), Failure> {
+        let path = self.real_path(name)?;
+        let text = match self.files.get(&path) {
+            Some((_, edited)) => edited.clone(),
+            None if !path.exists() => String::new(),
+            None => String::from_utf8(file::read_at_most(&path, FILE_BYTES_MAX)?)
+                .map_err(|_| usage(format!("{name} is not UTF-8")).hint("save it as UTF-8"))?,
+        };
+        Ok((path, text))
+    }
+
+    fn change(
+        &mut self,
+        name: &str,
+        edit: impl FnOnce(&str) -> Result<String, String>,
+    ) -> Result<(), Failure> {
+        let (path, text) = self.read(name)?;
+        let edited = edit::as_saved(&text, edit).map_err(|why| {
+            usage(format!("cannot edit {name}: {why}"))
+                .hint("correct that file, and run this command again; no file has changed")
+        })?;
+        self.files.entry(path).or_insert((text, String::new())).1 = edited;
+        Ok(())
+    }
+
+    /// Returns the names of the changed files. Removes a file that has nothing else in it.
+    fn write(&self) -> Result<Vec<String>, Failure> {
+        let mut changed = Vec::new();
+        for (path, (_, text)) in self.files.iter().filter(|(_, (old, new))| old != new) {
+            let folder = path.parent().unwrap_or(&self.root);
+            if text.is_empty() {
+                std::fs::remove_file(path).map_err(FileError::io("remove", path))?;
+                // This fails unless the folder is empty.
+                let _ = (folder != self.root).then(|| std::fs::remove_dir(folder));
+            } else {
+                std::fs::create_dir_all(folder).map_err(FileError::io("create", folder))?;
+                file::replace_file(path, text.as_bytes(), Access::Public)?;
+            }
+            changed.push(
+                path.strip_prefix(&self.root)
+                    .unwrap_or(path)
+                    .display()
+                    .to_string(),
+            );
+        }
+        Ok(changed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    fn attach(root: &Path, host: Host, undo: bool) -> Result<Vec<String>, Failure> {
+        let mut edits = Edits {
+            root: root.canonicalize().unwrap(),
+            files: BTreeMap::new(),
+        };
+        let command = ["redlatch".to_owned()];
+        Attach {
+            host,
+            hook: !undo,
+            undo,
+        }
+        .plan(&mut edits, (!undo).then_some(&command))?;
+        edits.write()
+    }
+
+    #[test]
+    fn a_repeat_changes_nothing_and_undo_leaves_nothing() {
+        let root = tempfile::tempdir().unwrap();
+        for host in Host::value_variants() {
+            let changed = attach(root.path(), *host, false).unwrap();
+            assert!(changed.len() >= 2, "{changed:?}");
+            assert_eq!(attach(root.path(), *host, false).unwrap(), [""; 0]);
+            assert_eq!(attach(root.path(), *host, true).unwrap(), changed);
+            assert_eq!(root.path().read_dir().unwrap().count(), 0, "{host:?}");
+        }
+    }
+
+    #[test]
+    fn a_shared_instruction_stays_until_its_last_host_leaves() {
+        let root = tempfile::tempdir().unwrap();
+        let (root, shared) = (root.path(), root.path().join("AGENTS.md"));
+        std::fs::write(&shared, "# Rules\n").unwrap();
+        symlink("AGENTS.md", root.join("CLAUDE.md")).unwrap();
+        for (host, undo) in [
+            (Host::Claude, false),
+            (Host::Codex, false),
+            (Host::Claude, true),
+        ] {
+            attach(root, host, undo).unwrap();
+            assert_eq!(
+                std::fs::read_to_string(&shared)
+                    .unwrap()
+                    .matches("redlatch guards")
+                    .count(),
+                1
+            );
+        }
+        attach(root, Host::Codex, true).unwrap();
+        assert_eq!(
+            std::fs::read_to_string(root.join("CLAUDE.md")).unwrap(),
+            "# Rules\n"
+        );
+    }
+
+    #[test]
+    fn broken_syntax_or_a_link_to_the_outside_changes_no_file() {
+        let [root, outside] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let root = root.path();
+        symlink(outside.path(), root.join(".cursor")).unwrap();
+        std::fs::create_dir(root.join(".claude")).unwrap();
+        std::fs::write(root.join(".claude/settings.local.json"), "{\n  \"a\": [\n").unwrap();
+        for (host, cause) in [(Host::Claude, "line"), (Host::Cursor, "is a link")] {
+            let failure = attach(root, host, false).unwrap_err();
+            assert!(failure.text.contains(cause), "{failure}");
+        }
+        assert_eq!(
+            (
+                root.read_dir().unwrap().count(),
+                outside.path().read_dir().unwrap().count()
+            ),
+            (2, 0)
+        );
+    }
+}

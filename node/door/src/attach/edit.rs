@@ -1,0 +1,311 @@
+//! Edits the text of a host's file, and keeps the rest of it. Without a command, an edit removes what it would add.
+
+use jsonc_parser::ParseOptions;
+use jsonc_parser::cst::{CstInputValue, CstObject, CstRootNode};
+use serde_json::{Value, json};
+use toml_edit::{Array, DocumentMut, Item, Table, value};
+
+use crate::host::{Host, INSTRUCTION};
+
+/// The server's name in every host.
+const NAME: &str = "redlatch";
+const BEGIN: &str = "<!-- redlatch attach: begin -->";
+const END: &str = "<!-- redlatch attach: end -->";
+
+/// Edits a text without its byte-order mark and its Windows line ends, and puts both back.
+pub(super) fn as_saved(
+    saved: &str,
+    edit: impl FnOnce(&str) -> Result<String, String>,
+) -> Result<String, String> {
+    let text = saved.trim_start_matches('\u{feff}');
+    let mark = &saved[..saved.len() - text.len()];
+    let is_windows =
+        text.contains("\r\n") && text.matches('\n').count() == text.matches("\r\n").count();
+    let edited = match is_windows {
+        true => edit(&text.replace("\r\n", "\n"))?.replace('\n', "\r\n"),
+        false => edit(text)?,
+    };
+    Ok(format!("{mark}{edited}"))
+}
+
+pub(super) fn instruction(text: &str, is_wanted: bool) -> Result<String, String> {
+    let block = format!("{BEGIN}\n{INSTRUCTION}\n{END}");
+    let Some((before, rest)) = text.split_once(BEGIN) else {
+        return Ok(match (is_wanted, text.is_empty()) {
+            (false, _) => text.to_owned(),
+            (true, true) => block + "\n",
+            (true, false) => format!("{text}\n{block}\n"),
+        });
+    };
+    let (_, after) = rest
+        .split_once(END)
+        .ok_or(format!("the line {END} is missing"))?;
+    Ok(
+        match (is_wanted, after.strip_prefix('\n').unwrap_or(after)) {
+            (true, _) => format!("{before}{block}{after}"),
+            (false, "") => before.strip_suffix('\n').unwrap_or(before).to_owned(),
+            (false, after) => format!("{before}{after}"),
+        },
+    )
+}
+
+pub(super) fn has_server(host: Host, text: &str) -> bool {
+    let removed = as_saved(text, |text| server(host, text, None));
+    removed.is_ok_and(|it| it != text)
+}
+
+pub(super) fn server(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
+    let entry = command
+        .and_then(<[String]>::split_first)
+        .map(|(program, options)| (program, [options, &["mcp".to_owned()]].concat()));
+    if host == Host::Codex {
+        return toml_server(text, entry);
+    }
+    edit_json(text, |root| {
+        let Some((program, arguments)) = entry else {
+            let own = root.object_value("mcpServers").and_then(|it| it.get(NAME));
+            return Ok(own
+                .map(|it| it.remove())
+                .is_some_and(|()| remove_if_empty(root, "mcpServers")));
+        };
+        let own = object(&object(root, "mcpServers")?, NAME)?;
+        set(&own, "command", &json!(program));
+        set(&own, "args", &json!(arguments));
+        Ok(false)
+    })
+}
+
+fn toml_server(text: &str, entry: Option<(&String, Vec<String>)>) -> Result<String, String> {
+    let mut document: DocumentMut = text.parse().map_err(|error| format!("{error}"))?;
+    let Some((program, arguments)) = entry else {
+        let servers = document
+            .get_mut("mcp_servers")
+            .and_then(Item::as_table_like_mut);
+        let removed = servers.and_then(|it| it.remove(NAME));
+        return Ok(removed.map_or_else(|| text.to_owned(), |_| document.to_string()));
+    };
+    let mut implicit = Table::new();
+    implicit.set_implicit(true);
+    let servers = document
+        .entry("mcp_servers")
+        .or_insert(Item::Table(implicit));
+    let servers = servers
+        .as_table_like_mut()
+        .ok_or("`mcp_servers` is not a table")?;
+    if !servers.contains_key(NAME) {
+        servers.insert(NAME, Item::Table(Table::new()));
+    }
+    let own = servers
+        .get_mut(NAME)
+        .filter(|it| it.is_table_like())
+        .ok_or("`mcp_servers.redlatch` is not a table")?;
+    (own["command"], own["args"]) = (value(program), value(Array::from_iter(arguments)));
+    Ok(document.to_string())
+}
+
+/// How the hook's command ends. A missing or crashed program blocks the call too.
+fn hook_ending(host: Host) -> String {
+    format!(" hook {} || exit 2", host.layout().name)
+}
+
+pub(super) fn has_hook(host: Host, text: &str) -> bool {
+    text.contains(&hook_ending(host))
+}
+
+pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
+    let line = command
+        .map(|it| Vec::from_iter(it.iter().map(|it| quoted(it))).join(" ") + &hook_ending(host));
+    let entry = line.map(|line| match host {
+        Host::Cursor => json!({ "command": line, "failClosed": true }),
+        _ => json!({ "matcher": "*", "hooks": [{ "type": "command", "command": line }] }),
+    });
+    edit_json(text, |root| {
+        if host == Host::Cursor && root.get("version").is_none() {
+            set(root, "version", &json!(1));
+        }
+        let hooks = object(root, "hooks")?;
+        for event in host.layout().events {
+            let list = hooks
+                .array_value_or_create(event)
+                .ok_or(format!("`{event}` is not a list"))?;
+            if entry.is_some()
+                && list
+                    .elements()
+                    .iter()
+                    .any(|it| it.to_serde_value() == entry)
+            {
+                continue;
+            }
+            for group in list
+                .elements()
+                .into_iter()
+                .filter(|it| has_hook(host, &it.to_string()))
+            {
+                // Users may have added hooks of their own to the group.
+                let members = group
+                    .as_object()
+                    .and_then(|it| it.array_value("hooks"))
+                    .map(|it| it.elements());
+                let (own, others): (Vec<_>, Vec<_>) = members
+                    .into_iter()
+                    .flatten()
+                    .partition(|it| has_hook(host, &it.to_string()));
+                match others.is_empty() {
+                    true => group.remove(),
+                    false => own.into_iter().for_each(|it| it.remove()),
+                }
+            }
+            entry.iter().for_each(|it| drop(list.append(input(it))));
+            remove_if_empty(&hooks, event);
+        }
+        Ok(remove_if_empty(root, "hooks"))
+    })
+}
+
+/// `edit` returns whether it has removed a member of the root. A file without any other content then becomes empty.
+fn edit_json(
+    text: &str,
+    edit: impl FnOnce(&CstObject) -> Result<bool, String>,
+) -> Result<String, String> {
+    let options = ParseOptions {
+        allow_loose_object_property_names: false,
+        allow_missing_commas: false,
+        allow_single_quoted_strings: false,
+        ..ParseOptions::default()
+    };
+    let document = CstRootNode::parse(text, &options).map_err(|error| error.to_string())?;
+    let before = document.to_serde_value();
+    let has_removed = edit(
+        &document
+            .object_value_or_create()
+            .ok_or("it is not a JSON object")?,
+    )?;
+    let edited = document.to_string();
+    let bare: String = edited.split_whitespace().collect();
+    let is_bare = matches!(bare.as_str(), "{}" | r#"{"version":1}"#);
+    Ok(match before {
+        _ if is_bare && has_removed => String::new(),
+        before if is_bare || before == document.to_serde_value() => text.to_owned(),
+        _ => edited,
+    })
+}
+
+/// The object with this name. Creates it if it is missing.
+fn object(parent: &CstObject, name: &str) -> Result<CstObject, String> {
+    let namesakes = parent
+        .properties()
+        .into_iter()
+        .filter(|it| it.decoded_name().as_deref() == Some(name));
+    if namesakes.count() > 1 {
+        return Err(format!("`{name}` occurs twice"));
+    }
+    parent
+        .object_value_or_create(name)
+        .ok_or(format!("`{name}` is not an object"))
+}
+
+fn set(object: &CstObject, name: &str, new: &Value) {
+    match object.get(name) {
+        Some(member) if member.value().and_then(|it| it.to_serde_value()).as_ref() == Some(new) => {
+        }
+        Some(member) => member.set_value(input(new)),
+        None => drop(object.append(name, input(new))),
+    }
+}
+
+/// Removes a list or an object that has no content and no comment.
+fn remove_if_empty(parent: &CstObject, name: &str) -> bool {
+    let is_empty = |text: String| {
+        text.chars()
+            .all(|it| it.is_whitespace() || "{}[]".contains(it))
+    };
+    let member = parent
+        .get(name)
+        .filter(|it| it.value().is_some_and(|it| is_empty(it.to_string())));
+    member.map(|it| it.remove()).is_some()
+}
+
+fn input(value: &Value) -> CstInputValue {
+    match value {
+        Value::Null => CstInputValue::Null,
+        Value::Bool(it) => CstInputValue::Bool(*it),
+        Value::Number(it) => CstInputValue::Number(it.to_string()),
+        Value::String(it) => CstInputValue::String(it.clone()),
+        Value::Array(it) => CstInputValue::Array(it.iter().map(input).collect()),
+        Value::Object(it) => CstInputValue::Object(
+            it.iter()
+                .map(|(name, it)| (name.clone(), input(it)))
+                .collect(),
+        ),
+    }
+}
+
+/// A word for a POSIX shell.
+fn quoted(word: &str) -> String {
+    match word
+        .chars()
+        .all(|it| it.is_ascii_alphanumeric() || "/._-+".contains(it))
+    {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type Edit = fn(Host, &str, Option<&[String]>) -> Result<String, String>;
+
+    #[test]
+    fn keeps_comments_other_entries_and_the_way_a_file_was_saved() {
+        let servers =
+            "{\n  // ours\n  \"mcpServers\": {\n    \"db\": { \"command\": \"db\" }\n  }\n}\n";
+        let hooks = "{\n  \"hooks\": {\n    \"PreToolUse\": [\n      { \"hooks\": [] }\n    ]\n  } // ours\n}\n";
+        let toml = "# ours\nmodel = \"x\"\n\n[mcp_servers.db]\ncommand = \"db\" # ours\n";
+        let text: Edit = |_, text, command| instruction(text, command.is_some());
+        let cases: [(Host, Edit, &str); 5] = [
+            (Host::Claude, server, servers),
+            (Host::Claude, hook, hooks),
+            (Host::Codex, server, toml),
+            (Host::Codex, text, "# ours\n"),
+            (Host::Codex, text, "ours, without a line end"),
+        ];
+        let command = ["redlatch", "--dir", "/srv/it's here"].map(str::to_owned);
+        for (host, edit, plain) in cases {
+            for saved in [
+                plain.to_owned(),
+                format!("\u{feff}{}", plain.replace('\n', "\r\n")),
+            ] {
+                let added = as_saved(&saved, |it| edit(host, it, Some(&command))).unwrap();
+                assert!(
+                    added.contains("redlatch") && added.contains("ours"),
+                    "{added}"
+                );
+                assert_eq!(
+                    as_saved(&added, |it| edit(host, it, Some(&command))).unwrap(),
+                    added
+                );
+                assert_eq!(as_saved(&added, |it| edit(host, it, None)).unwrap(), saved);
+            }
+        }
+    }
+
+    #[test]
+    fn refuses_a_file_that_a_host_could_read_in_another_way() {
+        let command = ["redlatch".to_owned()];
+        for text in [
+            "[]",
+            r#"{"mcpServers":1}"#,
+            r#"{"mcpServers":{},"mcpServers":{}}"#,
+            r#"{"a":1 "b":2}"#,
+        ] {
+            assert!(
+                server(Host::Claude, text, Some(&command)).is_err(),
+                "{text}"
+            );
+        }
+        assert!(server(Host::Codex, "mcp_servers = 1", Some(&command)).is_err());
+        assert!(instruction(BEGIN, true).is_err());
+    }
+}

@@ -1,0 +1,270 @@
+//! The one list of operations. MCP tools, REST routes, OpenAPI and docs/reference/tools.md are made from it.
+
+#[cfg(test)]
+mod page;
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use redlatch_client::client::random;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::world;
+use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use schemars::{JsonSchema, Schema};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::context::Door;
+use crate::operations::{self, inspect, landing, mission};
+use crate::reply::{Arguments, Next, Reply, State};
+use crate::words::usage;
+
+/// Every call has an answer after this time. Hosts end calls after 60 seconds, some after 30.
+const ANSWER_TIME: Duration = Duration::from_secs(24);
+/// How long the nodes may take to say whose key this is.
+const IDENTITY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Failures that a stop can cause.
+const CODES_OF_STOPS: [&str; 5] = [
+    "red_latched",
+    "frozen",
+    "sentinel_required",
+    "epoch_fenced",
+    "refused",
+];
+
+/// What an operation does besides answering.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Reads,
+    /// It continues the caller's own landing, if a restart has interrupted it.
+    Continues,
+    /// It writes to the journal, and permits nothing.
+    Records,
+    /// It proposes an action that cannot be undone. Others decide it.
+    Proposes,
+}
+
+impl Effect {
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Effect::Reads => "reads",
+            Effect::Continues => "continues",
+            Effect::Records => "records",
+            Effect::Proposes => "proposes",
+        }
+    }
+
+    /// Whether the operation has the argument `key`.
+    pub(crate) fn has_key(self) -> bool {
+        matches!(self, Effect::Records | Effect::Proposes)
+    }
+}
+
+type Running = BoxFuture<'static, Reply<Value>>;
+type Start = dyn Fn(Arc<Door>, Arguments) -> Result<Running, Failure> + Send + Sync;
+
+pub(crate) struct Operation {
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    pub(crate) effect: Effect,
+    /// JSON Schema of the arguments.
+    pub(crate) input: Arguments,
+    /// JSON Schema of the answer.
+    pub(crate) output: Arguments,
+    start: Box<Start>,
+}
+
+pub(crate) static CATALOG: LazyLock<[Operation; 10]> = LazyLock::new(|| {
+    use Effect::{Continues, Proposes, Reads, Records};
+    [
+        Operation::new(
+            "status",
+            Reads,
+            inspect::status,
+            "Says whether you may work, and what to do next. Has the organism's manifest.",
+        ),
+        Operation::new(
+            "land",
+            Proposes,
+            landing::land,
+            "Lands a commit on a protected branch, in place of git push. Checks run, and verifiers or persons decide.",
+        ),
+        Operation::new(
+            "wait",
+            Continues,
+            operations::wait,
+            "Waits for a landing, or until it is your turn in a mission. Call it again while the state is waiting.",
+        ),
+        Operation::new(
+            "withdraw",
+            Records,
+            landing::withdraw,
+            "Withdraws an intent of yours that is not committed yet.",
+        ),
+        Operation::new(
+            "check_log",
+            Reads,
+            inspect::check_log,
+            "Reads the end of the log of a named check.",
+        ),
+        Operation::new(
+            "receipt",
+            Reads,
+            inspect::receipt,
+            "Says what became of an intent, with a receipt that proves its last step offline.",
+        ),
+        Operation::new(
+            "journal",
+            Reads,
+            inspect::journal,
+            "Reads one page of the journal's events.",
+        ),
+        Operation::new(
+            "mission_new",
+            Records,
+            mission::propose,
+            "Proposes a mission: a goal, and steps that each need proof. A person confirms it.",
+        ),
+        Operation::new(
+            "mission_next",
+            Reads,
+            mission::next,
+            "Says what a mission waits for, and names your next call.",
+        ),
+        Operation::new(
+            "mission_update",
+            Records,
+            mission::update,
+            "Claims a step of your mission, reports something unforeseen, or ends the mission.",
+        ),
+    ]
+});
+
+pub(crate) fn find(name: &str) -> Option<&'static Operation> {
+    CATALOG.iter().find(|it| it.name == name)
+}
+
+/// A schema without references, because many hosts do not follow them.
+fn schema_of<T: JsonSchema>() -> Arguments {
+    let settings = SchemaSettings::draft2020_12()
+        .with(|it| (it.inline_subschemas, it.meta_schema) = (true, None));
+    // Hosts warn about formats that they do not know, such as `uint16`.
+    let without_formats = RecursiveTransform(|it: &mut Schema| drop(it.remove("format")));
+    let mut schema = settings
+        .with_transform(without_formats)
+        .into_generator()
+        .into_root_schema_for::<T>();
+    schema.remove("title");
+    schema.as_object().cloned().unwrap_or_default()
+}
+
+/// JSON Schema counts `2.0` as an integer, and some hosts write numbers so.
+fn as_integer_if_whole(value: &mut Value) {
+    if let Some(whole) = value
+        .as_f64()
+        .and_then(|it| it.to_string().parse::<u32>().ok())
+    {
+        *value = whole.into();
+    }
+}
+
+impl Operation {
+    fn new<I, D, F>(
+        name: &'static str,
+        effect: Effect,
+        run: fn(Arc<Door>, I) -> F,
+        about: &'static str,
+    ) -> Operation
+    where
+        I: DeserializeOwned + JsonSchema + 'static,
+        D: Serialize + JsonSchema + 'static,
+        F: Future<Output = Result<Reply<D>, Failure>> + Send + 'static,
+    {
+        let start = move |door, arguments| -> Result<Running, Failure> {
+            let input = serde_json::from_value(Value::Object(arguments)).map_err(|error| {
+                usage(format!("invalid arguments: {error}"))
+                    .hint(format!("Correct them by the schema of {name}."))
+            })?;
+            let running = run(door, input);
+            Ok(Box::pin(async move {
+                let reply = running.await.unwrap_or_else(Reply::from);
+                reply.map(|data| serde_json::to_value(data).unwrap_or_default())
+            }))
+        };
+        let mut input = schema_of::<I>();
+        // Some hosts refuse an object without this member.
+        input
+            .entry("properties")
+            .or_insert(Value::Object(Arguments::new()));
+        Operation {
+            name,
+            about,
+            effect,
+            input,
+            output: schema_of::<Reply<D>>(),
+            start: Box::new(start),
+        }
+    }
+
+    /// Answers within [`ANSWER_TIME`]. The work goes on after that time, and after the caller has left.
+    ///
+    /// # Errors
+    /// [`Failure`] if the arguments do not fit the schema.
+    pub(crate) async fn call(
+        &'static self,
+        door: &Arc<Door>,
+        mut arguments: Arguments,
+    ) -> Result<Reply<Value>, Failure> {
+        if self.effect == Effect::Records && arguments.get("key").is_none_or(Value::is_null) {
+            arguments.insert("key".to_owned(), random().to_string()[..32].into());
+        }
+        arguments.values_mut().for_each(as_integer_if_whole);
+        let running = (self.start)(Arc::clone(door), arguments.clone())?;
+        if self.effect != Effect::Continues {
+            let object = ["mission", "ref"]
+                .iter()
+                .find_map(|it| arguments.get(*it)?.as_str());
+            door.activity.send_replace(
+                format!("{} {}", self.name, object.unwrap_or_default())
+                    .trim_end()
+                    .to_owned(),
+            );
+        }
+        let task = world::spawn(self.run(Arc::clone(door), running));
+        let mut reply = match world::timeout(ANSWER_TIME, task).await {
+            Ok(Ok(reply)) => reply,
+            _ => Failure::new(ExitCode::Indeterminate, "the call has not ended in time").into(),
+        };
+        if reply.is_interrupted() && reply.next.tool.is_none() {
+            reply.next = Next::call(
+                "Repeat the call in a minute. A repeat has no second effect.",
+                self.name,
+                arguments.into(),
+            );
+        }
+        Ok(reply)
+    }
+
+    async fn run(&self, door: Arc<Door>, running: Running) -> Reply<Value> {
+        match door.check_agent(IDENTITY_TIMEOUT).await {
+            Err(failure)
+                if failure.code != ExitCode::Unavailable || self.effect != Effect::Reads =>
+            {
+                return failure.into();
+            }
+            _ => {}
+        }
+        let mut reply = running.await;
+        let may_be_stop = reply
+            .code
+            .as_deref()
+            .is_some_and(|it| CODES_OF_STOPS.contains(&it));
+        if may_be_stop && matches!(door.client.own_stop().await, Ok(Some(_))) {
+            (reply.state, reply.next) = (State::Stopped, Next::stopped());
+        }
+        reply
+    }
+}

@@ -1,0 +1,149 @@
+//! What all calls of one server share: the agent's client, and its presence.
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use clap::Args;
+use redlatch_client::client::random;
+use redlatch_client::{Client, ExitCode, Failure, Reporter};
+use redlatch_link::file::FileError;
+use redlatch_link::world;
+use redlatch_terminal::Common;
+use redlatch_types::Digest;
+use redlatch_types::records::{ActorKind, Ingress};
+use tokio::sync::{Semaphore, watch};
+
+use crate::words::usage;
+
+/// How long the nodes may delay the start or the end of a server.
+const START_TIMEOUT: Duration = Duration::from_secs(3);
+/// A node forgets a connection after three of these.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(10);
+/// Shortest pause between two announcements.
+const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
+/// Most landings that one server works on at the same time.
+pub(crate) const LANDINGS_MAX: usize = 16;
+
+/// Options of both servers.
+#[derive(Args)]
+pub(crate) struct DoorOptions {
+    /// The agent's clone of the repository.
+    #[arg(long, value_name = "PATH", default_value = ".")]
+    source: PathBuf,
+    /// How long a call waits for others before it answers `waiting`, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(..=20))]
+    wait: u64,
+}
+
+/// One server's connection to the organism. The current folder is the agent's clone.
+pub(crate) struct Door {
+    pub(crate) client: Client,
+    /// How long a call waits for others.
+    pub(crate) wait: Duration,
+    pub(crate) landings: Arc<Semaphore>,
+    /// What the manifest shows about this connection.
+    pub(crate) activity: watch::Sender<String>,
+    ingress: Ingress,
+    instance: Digest,
+    /// Whether the nodes have said that the key is an agent's.
+    is_agent: AtomicBool,
+}
+
+impl Door {
+    /// Opens the door also while the nodes are down, so that the agent can ask what is wrong.
+    pub(crate) async fn open(
+        options: &DoorOptions,
+        common: &Common,
+        ingress: Ingress,
+    ) -> Result<Arc<Door>, Failure> {
+        let client = absolute(common)?
+            .client("agent")?
+            .with_reporter(Reporter::default());
+        client.key()?;
+        if options.source.as_os_str() != "." {
+            std::env::set_current_dir(&options.source)
+                .map_err(FileError::io("enter", &options.source))?;
+        }
+        let door = Door {
+            client: client.with_ingress(ingress),
+            wait: Duration::from_secs(options.wait),
+            landings: Arc::new(Semaphore::new(LANDINGS_MAX)),
+            activity: watch::Sender::new("connected".to_owned()),
+            ingress,
+            instance: random(),
+            is_agent: AtomicBool::new(false),
+        };
+        match door.check_agent(START_TIMEOUT).await {
+            Err(failure) if failure.code != ExitCode::Unavailable => Err(failure),
+            _ => Ok(Arc::new(door)),
+        }
+    }
+
+    /// Refuses the key of a person, an operator, a runner or a gate.
+    pub(crate) async fn check_agent(&self, timeout: Duration) -> Result<(), Failure> {
+        if !self.is_agent.load(Ordering::Relaxed) {
+            check_agent(&self.client.with_deadline(timeout)).await?;
+            self.is_agent.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Runs a server. Meanwhile, the nodes list this connection as present.
+    pub(crate) async fn present_during<T>(&self, server: impl Future<Output = T>) -> T {
+        let ended = tokio::select! {
+            ended = server => ended,
+            never = self.announce() => match never {},
+        };
+        let _ = world::timeout(
+            START_TIMEOUT,
+            self.client.announce(self.instance, self.ingress, None),
+        )
+        .await;
+        ended
+    }
+
+    async fn announce(&self) -> Infallible {
+        let mut changes = self.activity.subscribe();
+        loop {
+            let activity = changes.borrow_and_update().clone();
+            self.client
+                .announce(self.instance, self.ingress, Some(&activity))
+                .await;
+            world::sleep(ANNOUNCE_PAUSE).await;
+            let _ = world::timeout(ANNOUNCE_INTERVAL - ANNOUNCE_PAUSE, changes.changed()).await;
+        }
+    }
+}
+
+/// Refuses a client whose key is not an agent's.
+pub(crate) async fn check_agent(client: &Client) -> Result<(), Failure> {
+    let subject = client.for_call().await?.signer().await?.0.subject;
+    if subject.actor_kind == ActorKind::Agent {
+        return Ok(());
+    }
+    let text = format!(
+        "{} is enrolled as {}, and these tools accept only an agent's key",
+        subject.subject_id, subject.actor_kind
+    );
+    Err(usage(text).hint("pass the agent's configuration with --config, or --as agent"))
+}
+
+/// The same options with paths that hold in any folder. Includes the file that the environment names.
+pub(crate) fn absolute(common: &Common) -> Result<Common, Failure> {
+    let of_variable = redlatch_client::environment::variable(redlatch_link::config::ENV_FILE);
+    let of_variable = of_variable
+        .filter(|_| common.dir.is_none())
+        .map(PathBuf::from);
+    let absolute = |path: Option<PathBuf>| {
+        let found = path.map(|it| std::path::absolute(&it).map_err(FileError::io("find", &it)));
+        found.transpose()
+    };
+    Ok(Common {
+        config: absolute(common.config.clone().or(of_variable))?,
+        dir: absolute(common.dir.clone())?.map(|it| it.canonicalize().unwrap_or(it)),
+        ..common.clone()
+    })
+}

@@ -1,0 +1,29 @@
+//! `redlatch-door`, the tools through which an agent acts.
+//!
+//! ```text
+//!   agent's host ── MCP on stdio ──┐                 ┌─▶ MCP tools, REST routes, OpenAPI, reference page
+//!   program ─────── REST, token ───┴─▶ catalog ──────┴─▶ operation ─▶ redlatch-client, as one agent
+//!
+//!   attach ─▶ the host's files in the project ─▶ hook: blocks tool calls during a stop
+//! ```
+//!
+//! The door has no authority of its own. It accepts only an agent's key, and no operation approves or orders a stop.
+
+#![forbid(unsafe_code)]
+
+mod attach;
+mod catalog;
+mod context;
+mod hook;
+mod host;
+mod input;
+mod mcp;
+mod operations;
+mod reply;
+mod rest;
+mod words;
+
+pub use attach::Attach;
+pub use hook::Hook;
+pub use mcp::Mcp;
+pub use rest::Serve;

@@ -1,0 +1,180 @@
+//! `redlatch mcp`: the catalog as tools of the Model Context Protocol, on standard input and output.
+
+use std::sync::Arc;
+
+use clap::Args;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::{json, world};
+use redlatch_terminal::output::{self, Reader};
+use redlatch_terminal::{Common, Done};
+use redlatch_types::records::Ingress;
+use rmcp::model::{
+    CallToolRequestParams, CallToolResponse, CallToolResult, Implementation, ListToolsResult,
+    PaginatedRequestParams, ServerCapabilities, ServerConfig, Tool, ToolAnnotations,
+};
+use rmcp::service::{RequestContext, ServerInitializeError};
+use rmcp::{ErrorData, RoleServer, ServerHandler, ServiceExt};
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
+
+use crate::catalog::{self, CATALOG, Effect, Operation};
+use crate::context::{Door, DoorOptions};
+use crate::host::INSTRUCTION;
+use crate::input::{self, TooLong};
+use crate::operations::landing;
+use crate::reply::Reply;
+
+const MESSAGE_BYTES_MAX: usize = 1 << 20;
+/// JSON-RPC's code for an invalid request.
+const INVALID_REQUEST: i32 = -32600;
+
+/// Options of `redlatch mcp`.
+#[derive(Args)]
+pub struct Mcp {
+    #[command(flatten)]
+    door: DoorOptions,
+}
+
+impl Mcp {
+    /// Serves until the host closes standard input. Unfinished landings stay in their records.
+    ///
+    /// # Errors
+    /// [`Failure`] if the configuration is not an agent's, or if the host does not speak the protocol.
+    pub async fn run(&self, common: &Common) -> Done {
+        let door = Door::open(&self.door, common, Ingress::Mcp).await?;
+        world::spawn(landing::resume(Arc::clone(&door)));
+        let ((to_server, requests), (answers, from_server)) =
+            (tokio::io::duplex(1 << 16), tokio::io::duplex(1 << 16));
+        world::spawn(pass_requests(to_server));
+        let serving = async {
+            match Tools(Arc::clone(&door)).serve((requests, answers)).await {
+                Ok(server) => server
+                    .waiting()
+                    .await
+                    .map(drop)
+                    .map_err(|it| it.to_string()),
+                Err(ServerInitializeError::ConnectionClosed(_)) => Ok(()),
+                Err(error) => Err(error.to_string()),
+            }
+        };
+        let (served, ()) = door
+            .present_during(async { futures::join!(serving, pass_answers(from_server)) })
+            .await;
+        served.map(|()| 0).map_err(|why| {
+            Failure::new(
+                ExitCode::Error,
+                format!("the MCP connection has failed: {why}"),
+            )
+            .hint("an agent's host starts this command: run redlatch attach")
+        })
+    }
+}
+
+/// Passes each line to the server, unless it is too long, or two readers could understand it differently.
+async fn pass_requests(mut server: DuplexStream) {
+    let mut lines = input::parts(b'\n', MESSAGE_BYTES_MAX);
+    while let Some(line) = lines.recv().await {
+        match checked(line) {
+            Ok(line) if server.write_all(&line).await.is_ok() => {}
+            Err(error) if write_line(error.to_string()).await => {}
+            _ => return,
+        }
+    }
+}
+
+/// The line, or the error that answers it.
+fn checked(line: Result<Vec<u8>, TooLong>) -> Result<Vec<u8>, Value> {
+    let error = |id: &Value, why: String| json!({ "jsonrpc": "2.0", "id": id, "error": { "code": INVALID_REQUEST, "message": why } });
+    let line = line.map_err(|TooLong| {
+        error(
+            &Value::Null,
+            format!("a message has at most {MESSAGE_BYTES_MAX} bytes"),
+        )
+    })?;
+    let text = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
+    match (
+        json::read::<Value>(text),
+        serde_json::from_slice::<Value>(text),
+    ) {
+        (Err(why), Ok(lenient)) => Err(error(&lenient["id"], why)),
+        _ => Ok(line),
+    }
+}
+
+async fn pass_answers(server: DuplexStream) {
+    let mut lines = BufReader::new(server).lines();
+    while let Ok(Some(line)) = lines.next_line().await
+        && write_line(line).await
+    {}
+}
+
+/// Returns whether the host still reads.
+async fn write_line(line: String) -> bool {
+    world::blocking(move || output::write_text(&(line + "\n"))).await == Ok(Reader::Reads)
+}
+
+struct Tools(Arc<Door>);
+
+fn tool(operation: &Operation) -> Tool {
+    let hints = ToolAnnotations::new()
+        .read_only(operation.effect == Effect::Reads)
+        .destructive(operation.effect == Effect::Proposes)
+        .idempotent(operation.effect != Effect::Records);
+    Tool::new(operation.name, operation.about, operation.input.clone())
+        .with_raw_output_schema(Arc::new(operation.output.clone()))
+        .with_annotations(hints)
+}
+
+impl ServerHandler for Tools {
+    fn get_info(&self) -> ServerConfig {
+        ServerConfig::new(ServerCapabilities::builder().enable_tools().build())
+            .with_server_info(Implementation::new("redlatch", env!("CARGO_PKG_VERSION")))
+            .with_instructions(INSTRUCTION)
+    }
+
+    async fn list_tools(
+        &self,
+        _: Option<PaginatedRequestParams>,
+        _: RequestContext<RoleServer>,
+    ) -> Result<ListToolsResult, ErrorData> {
+        Ok(ListToolsResult::with_all_items(
+            CATALOG.iter().map(tool).collect(),
+        ))
+    }
+
+    async fn call_tool(
+        &self,
+        request: CallToolRequestParams,
+        _: RequestContext<RoleServer>,
+    ) -> Result<CallToolResponse, ErrorData> {
+        let operation = catalog::find(&request.name);
+        let operation = operation.ok_or_else(|| {
+            ErrorData::invalid_params("no tool has this name: list the tools", None)
+        })?;
+        let reply = operation
+            .call(&self.0, request.arguments.unwrap_or_default())
+            .await;
+        let reply = reply.unwrap_or_else(Reply::from);
+        let result = match reply.code {
+            Some(_) => CallToolResult::structured_error(json!(reply)),
+            None => CallToolResult::structured(json!(reply)),
+        };
+        Ok(result.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_a_repeated_member_with_an_error_for_its_request() {
+        let line = br#"{"id":7,"params":{"arguments":{"ref":"topic","ref":"main"}}}"#;
+        assert_eq!(checked(Ok(line.to_vec())).unwrap_err()["id"], 7);
+        assert_eq!(
+            checked(Err(TooLong)).unwrap_err()["error"]["code"],
+            INVALID_REQUEST
+        );
+        assert!(checked(Ok(b"{\"id\":7}\r\n".to_vec())).is_ok());
+    }
+}

@@ -1,0 +1,199 @@
+//! The operations that only read: the state, a log, a receipt, the journal.
+
+use std::num::NonZeroU8;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use redlatch_client::answer::Manifest;
+use redlatch_client::checks::CheckedCommit;
+use redlatch_client::receipt::LeafOf;
+use redlatch_client::{Failure, describe};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::context::Door;
+use crate::reply::{Next, Reply, State};
+use crate::words::{GitName, Id, Number, parse, usage};
+
+/// How much of a log's end is shown.
+const LOG_BYTES_MAX: usize = 16 << 10;
+/// How long `status` waits for the nodes.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long the signatures of a receipt may take.
+const RECEIPT_WAIT: Duration = Duration::from_secs(10);
+const PAGE_DEFAULT: u8 = 20;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Nothing {}
+
+pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest>, Failure> {
+    let client = door.client.with_deadline(STATUS_TIMEOUT);
+    let (manifest, stop, mission) = futures::join!(
+        client.manifest(),
+        client.own_stop(),
+        super::mission::own(&client)
+    );
+    let (state, next) = match (stop, mission) {
+        (Ok(Some(_)), _) => (State::Stopped, Next::stopped()),
+        (Err(_), _) => (
+            State::Unavailable,
+            Next::call(
+                "No majority of the nodes answers, so nothing can land. Ask again in a minute.",
+                "status",
+                json!({}),
+            ),
+        ),
+        (Ok(None), Ok(Some(mission))) => (
+            State::Done,
+            Next::call(
+                "You have a mission.",
+                "mission_next",
+                json!({ "mission": mission }),
+            ),
+        ),
+        (Ok(None), _) => (
+            State::Done,
+            Next::call(
+                "No stop covers you. When your work is committed, land it.",
+                "land",
+                json!({}),
+            ),
+        ),
+    };
+    Ok(Reply::new(state, manifest?, next))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WhichLog {
+    /// The checked commit. Default: HEAD.
+    commit: Option<GitName>,
+    /// Digest of the log. Default: the commit's last failed try, or else its last try.
+    log: Option<Id>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Log {
+    log: String,
+    /// Whether the log has more than this end.
+    is_cut: bool,
+    end: String,
+}
+
+pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<Log>, Failure> {
+    let of = CheckedCommit {
+        commit: which.commit.map_or("HEAD".to_owned(), |it| it.0),
+        repository: None,
+        repo: String::new(),
+        source: PathBuf::from("."),
+    };
+    let digest = which.log.map(|it| parse("log", &it.0)).transpose()?;
+    let read = door.client.check_log(&of, digest).await?;
+    let start = read
+        .log
+        .ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
+    let next = match start {
+        0 => Next::say("This is the whole log."),
+        _ => Next::say(&format!(
+            "This is the log's end. `redlatch check log {}` prints all of it.",
+            read.log_digest
+        )),
+    };
+    let log = Log {
+        log: read.log_digest,
+        is_cut: start > 0,
+        end: read.log[start..].to_owned(),
+    };
+    Ok(Reply::new(State::Done, log, next))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WhichIntent {
+    /// Digest of the intent.
+    intent: Id,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Receipt {
+    /// One word, such as `undecided` or `done`.
+    outcome: String,
+    summary: String,
+    /// The step that the receipt proves.
+    event: String,
+    /// The text of a receipt file.
+    receipt: String,
+}
+
+pub(crate) async fn receipt(
+    door: Arc<Door>,
+    which: WhichIntent,
+) -> Result<Reply<Receipt>, Failure> {
+    let report = door
+        .client
+        .intent(parse("intent", &which.intent.0)?)
+        .await?;
+    let last = &report
+        .leaves
+        .last()
+        .ok_or_else(|| usage("the journal has no step of this intent"))?
+        .leaf;
+    let proof = door
+        .client
+        .receipt(LeafOf::Position(last.position.0), RECEIPT_WAIT)
+        .await?;
+    let event = describe::word(&last.event_view);
+    let receipt = Receipt {
+        outcome: report.state,
+        summary: report.summary,
+        event,
+        receipt: proof.receipt,
+    };
+    let next = Next::say(
+        "Anyone can save the receipt as a file, and check it with `redlatch receipt verify`.",
+    );
+    Ok(Reply::new(State::Done, receipt, next))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WhichPage {
+    /// Position of the first event. Default: 20 before the end.
+    cursor: Option<Number>,
+    /// Most events in the answer. Default: 20.
+    limit: Option<NonZeroU8>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Page {
+    /// As `redlatch -o json journal tail` prints them.
+    events: Vec<serde_json::Map<String, Value>>,
+    /// Position of the next event.
+    cursor: Option<String>,
+}
+
+pub(crate) async fn journal(door: Arc<Door>, which: WhichPage) -> Result<Reply<Page>, Failure> {
+    let mut cursor = which.cursor.map(|it| it.value());
+    let mut leaves = door.client.leaves(cursor, false).await?;
+    let (mut events, limit) = (Vec::new(), which.limit.map_or(PAGE_DEFAULT, NonZeroU8::get));
+    while events.len() < limit.into() {
+        let Some(leaf) = leaves.next().await? else {
+            break;
+        };
+        cursor = Some(leaf.position.0 + 1);
+        events.extend(json!(leaf).as_object().cloned());
+    }
+    let cursor = cursor.map(|it| it.to_string());
+    let next = match events.len() < limit.into() {
+        true => Next::say("The journal ends here."),
+        false => Next::call(
+            "This call has the next page.",
+            "journal",
+            json!({ "cursor": cursor, "limit": which.limit }),
+        ),
+    };
+    Ok(Reply::new(State::Done, Page { events, cursor }, next))
+}

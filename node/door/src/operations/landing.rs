@@ -1,0 +1,458 @@
+//! Landings that take longer than a call. A task lands the commit and keeps a record, and calls only read that record.
+//!
+//! ```text
+//!   land ─▶ record ─▶ task: checks ─▶ event id in the record ─▶ intent ─▶ decision ─▶ push ─▶ end in the record
+//!   wait, or a new server ─▶ record without an end or a task ─▶ new task, with that event id
+//! ```
+
+use std::fs::File;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use redlatch_client::git::Git;
+use redlatch_client::intent::NOT_WANTED;
+use redlatch_client::{ExitCode, Failure, Progress, Refusal, Reporter, Step, land, refused};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::Digest;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::store::{Slot, Store};
+use crate::context::{Door, LANDINGS_MAX};
+use crate::reply::{Next, Reply, State};
+use crate::words::{GitName, Id, Key, Mission, parse, usage};
+
+/// Pause between two looks at a record.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Pause between two searches for landings without a task.
+const RESUME_INTERVAL: Duration = Duration::from_secs(30);
+/// Persons have one hour for a decision, and the gate has another one.
+const INTENT_LIFE_MS: u64 = 2 * 60 * 60 * 1_000;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Land {
+    /// The commit to land. Default: HEAD.
+    commit: Option<GitName>,
+    /// The branch, such as main. Default: the one that the current branch follows, or else the default branch.
+    #[serde(rename = "ref")]
+    reference: Option<GitName>,
+    /// If the branch has moved on, rebase the commit, and land the result. Your files stay as they are.
+    #[serde(default)]
+    rebase: bool,
+    /// Let persons decide if no grant reaches the landing.
+    #[serde(default)]
+    ask: bool,
+    /// Land this pull request of the forge, in place of `commit`.
+    #[schemars(range(max = u32::MAX))]
+    pull_request: Option<u32>,
+    /// Land for this mission, such as m7.
+    mission: Option<Mission>,
+    /// Number of the mission's current step.
+    step: Option<u16>,
+    /// Your name for this request. A repeat with it has the first outcome. Default: made from the commit and the arguments.
+    key: Option<Key>,
+}
+
+/// How far a landing is.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Landing {
+    landing: Key,
+    /// After a rebase, the new commit.
+    commit: String,
+    #[serde(rename = "ref")]
+    reference: Option<String>,
+    intent: Option<String>,
+    /// The latest step.
+    progress: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Record {
+    /// Without `key`. Unless the caller has chosen one, `commit` is an id.
+    request: Land,
+    /// The caller's name for the commit, which leads to a repaired commit too.
+    name: Option<GitName>,
+    landing: Landing,
+    /// Stored before the proposal is sent, so a later task finds the same intent.
+    event_id: Option<String>,
+    waits_for_persons: bool,
+    /// When the event id was stored, in milliseconds since 1970.
+    proposed_at_ms: u64,
+    end: Option<Reply<Landing>>,
+}
+
+/// Why a call looks at a landing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Waits,
+    /// It tries a refused landing again.
+    Asks,
+    /// It gets the first outcome.
+    AsksWithKey,
+}
+
+pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Landing>, Failure> {
+    let (store, git) = (Store::open(&door.client)?, Git::in_folder(Path::new(".")));
+    if request.pull_request.is_some() && (request.rebase || request.commit.is_some()) {
+        return Err(usage("`pull_request` takes no `commit` and no `rebase`"));
+    }
+    let commit = git
+        .named_commit(request.commit.as_ref().map_or("HEAD", |it| &it.0))?
+        .0
+        .to_string();
+    let name = request
+        .commit
+        .clone()
+        .filter(|it| !commit.starts_with(&it.0));
+    let (key, purpose) = match request.key.take() {
+        Some(key) => (key, Purpose::AsksWithKey),
+        None => {
+            // The current branch decides the default of `ref`.
+            let mut branch = None;
+            if request.pull_request.is_none() {
+                request.commit = Some(GitName(commit.clone()));
+                branch = git.line(&["branch", "--show-current"]).ok();
+            }
+            let digest = Digest::of(json!([request, branch]).to_string().as_bytes());
+            (Key(digest.to_string()[..16].to_owned()), Purpose::Asks)
+        }
+    };
+    let slot = store.slot(&key);
+    let landing = Landing {
+        landing: key,
+        commit,
+        reference: None,
+        intent: None,
+        progress: String::new(),
+    };
+    let asked = Record {
+        request,
+        name,
+        landing,
+        event_id: None,
+        waits_for_persons: false,
+        proposed_at_ms: 0,
+        end: None,
+    };
+    follow(&door, &slot, asked, purpose).await
+}
+
+pub(super) async fn wait(door: &Arc<Door>, key: &Key) -> Result<Reply<Landing>, Failure> {
+    let slot = Store::open(&door.client)?.slot(key);
+    let unknown = || usage(format!("this clone has no landing {}", key.0)).hint("Call land.");
+    follow(
+        door,
+        &slot,
+        slot.read()?.ok_or_else(unknown)?,
+        Purpose::Waits,
+    )
+    .await
+}
+
+/// Continues each landing whose intent may still count, and that has no task. Persons may approve it at any time.
+pub(crate) async fn resume(door: Arc<Door>) {
+    let is_open = |it: &Record| {
+        it.landing.intent.is_some()
+            && it.event_id.is_some()
+            && world::now_unix_ms().saturating_sub(it.proposed_at_ms) < INTENT_LIFE_MS
+            && it.end.as_ref().is_none_or(Reply::is_interrupted)
+    };
+    loop {
+        for slot in Store::open(&door.client)
+            .map(|it| it.recent())
+            .unwrap_or_default()
+        {
+            if let (Ok(Some(lock)), Ok(Some(record))) = (slot.try_lock(), slot.read())
+                && is_open(&record)
+            {
+                // The next `wait` reports the cause.
+                let _ = start(&door, &slot, lock, record);
+            }
+        }
+        world::sleep(RESUME_INTERVAL).await;
+    }
+}
+
+/// Waits for the end of a landing, and starts its task if it has none. `last` is the request, or the stored record.
+async fn follow(
+    door: &Arc<Door>,
+    slot: &Slot,
+    mut last: Record,
+    mut purpose: Purpose,
+) -> Result<Reply<Landing>, Failure> {
+    let until = Monotonic::now().plus(door.wait);
+    loop {
+        let (lock, stored) = (slot.try_lock()?, slot.read::<Record>()?);
+        if stored.as_ref().is_some_and(|it| it.request != last.request) {
+            return Err(refused(Refusal::IdempotencyConflict)
+                .hint("This key names another landing. Choose a new key."));
+        }
+        match (lock, stored) {
+            (Some(lock), Some(stored)) => {
+                let record = match &stored.end {
+                    Some(end) if purpose == Purpose::Waits => return Ok(end.clone()),
+                    Some(end) if end.is_interrupted() => stored,
+                    Some(end) => match (intent_state(door, &stored).await?.as_str(), end.state) {
+                        ("claimed" | "done", State::Done) => return Ok(end.clone()),
+                        // Only the push has failed, and the decision still counts.
+                        ("committed", State::Refused) => stored,
+                        _ if purpose == Purpose::AsksWithKey => return Ok(end.clone()),
+                        _ => last.clone(),
+                    },
+                    None => stored,
+                };
+                start(door, slot, lock, record)?;
+                purpose = Purpose::Waits;
+            }
+            (Some(lock), None) => {
+                start(door, slot, lock, last.clone())?;
+                purpose = Purpose::Waits;
+            }
+            (None, Some(stored)) if stored.end.is_none() => {
+                (last, purpose) = (stored, Purpose::Waits)
+            }
+            // Another call reads the record, or is about to write it.
+            (None, _) => {}
+        }
+        if Monotonic::now() >= until && purpose == Purpose::Waits {
+            return Ok(last.waiting());
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// What has become of the landing's intent, in one word. Empty if it has none that counts.
+async fn intent_state(door: &Door, record: &Record) -> Result<String, Failure> {
+    match (&record.landing.intent, &record.event_id) {
+        (Some(intent), Some(_)) => Ok(door.client.intent(parse("intent", intent)?).await?.state),
+        _ => Ok(String::new()),
+    }
+}
+
+/// Starts the task that lands the commit. The task holds `lock` until the record has its end.
+fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<(), Failure> {
+    let permit = Arc::clone(&door.landings)
+        .try_acquire_owned()
+        .map_err(|_| {
+            Failure::new(
+                ExitCode::Unavailable,
+                format!("this server works on {LANDINGS_MAX} landings already"),
+            )
+        })?;
+    let (request, record) = (
+        record.request()?,
+        Record {
+            end: None,
+            ..record
+        },
+    );
+    slot.write(&record)?;
+    let (slot, record) = (slot.clone(), Mutex::new(record));
+    let change = Arc::new(move |change: &dyn Fn(&mut Record)| {
+        let mut record = record.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut record);
+        // If the end is lost, the next call starts a task, and reports why it cannot write.
+        let _ = slot.write(&*record);
+    });
+    let note = Arc::clone(&change);
+    let client = door.client.with_reporter(Reporter::new(move |progress| {
+        note(&|it| it.note(&progress))
+    }));
+    let door = Arc::clone(door);
+    world::spawn(async move {
+        let landed = async {
+            door.check_agent(client.deadline()).await?;
+            Ok::<_, Failure>(client.land(&request).await?.intent)
+        };
+        let landed = landed.await;
+        change(&|it| {
+            it.landing.intent = landed
+                .as_ref()
+                .ok()
+                .map(ToString::to_string)
+                .or(it.landing.intent.take());
+            it.end = Some(it.ended(landed.as_ref().err()));
+        });
+        drop((lock, permit));
+    });
+    Ok(())
+}
+
+impl Record {
+    /// The request that begins this landing, or continues it.
+    fn request(&self) -> Result<land::Land, Failure> {
+        let (asked, landing) = (&self.request, &self.landing);
+        let reference = landing
+            .reference
+            .as_ref()
+            .or(asked.reference.as_ref().map(|it| &it.0));
+        // The forge may have merged a pull request whose intent is frozen. Only its commit counts then.
+        let is_frozen = self.event_id.is_some() && landing.intent.is_some();
+        let pull_request = asked.pull_request.filter(|_| !is_frozen).map(u64::from);
+        Ok(land::Land {
+            event_id: self
+                .event_id
+                .as_deref()
+                .map(|it| parse("event_id", it))
+                .transpose()?,
+            rebase: asked.rebase && self.event_id.is_none(),
+            ask: asked.ask,
+            pull_request,
+            mission: asked.mission.as_ref().map(Mission::number),
+            step: asked.step.map(u64::from),
+            ..land::Land::new("", reference.map_or("", String::as_str), &landing.commit)
+        })
+    }
+
+    fn note(&mut self, progress: &Progress) {
+        match progress {
+            Progress::EventId(id) => {
+                self.forget_intent();
+                (self.event_id, self.proposed_at_ms) = (Some(id.to_string()), world::now_unix_ms());
+                return;
+            }
+            Progress::Landing(commit, branch) => {
+                if *commit != self.landing.commit {
+                    self.forget_intent();
+                }
+                self.landing.commit.clone_from(commit);
+                self.landing.reference = Some(branch.reference.to_string());
+            }
+            Progress::Step(_, Step::Frozen(intent)) => {
+                self.landing.intent = Some(intent.to_string())
+            }
+            Progress::WaitingForPersons(_) => self.waits_for_persons = true,
+            Progress::Step(_, Step::Authorized(_)) => self.waits_for_persons = false,
+            Progress::Withdrawn(_) => return self.event_id = None,
+            Progress::ProposingAgain(_) => self.forget_intent(),
+            _ => {}
+        }
+        self.landing.progress = Vec::from_iter(progress.to_string().split_whitespace()).join(" ");
+    }
+
+    fn forget_intent(&mut self) {
+        (self.event_id, self.landing.intent, self.waits_for_persons) = (None, None, false);
+    }
+
+    fn waiting(&self) -> Reply<Landing> {
+        let text = match self.waits_for_persons {
+            true => {
+                "Persons decide, and have an hour. Tell your user. The landing goes on while you do other work."
+            }
+            false => "The landing goes on. Wait for it.",
+        };
+        let next = Next::call(text, "wait", json!({ "landing": self.landing.landing }));
+        Reply::new(State::Waiting, self.landing.clone(), next)
+    }
+
+    fn ended(&self, failure: Option<&Failure>) -> Reply<Landing> {
+        let (asked, landing) = (&self.request, self.landing.clone());
+        let Some(failure) = failure else {
+            let text = match asked.rebase {
+                true => "The commit has landed. `git pull --rebase` updates your branch.",
+                false => "The commit has landed.",
+            };
+            let of_mission = asked
+                .mission
+                .as_ref()
+                .map(|it| Next::call(text, "mission_next", json!({ "mission": it })));
+            return Reply::new(
+                State::Done,
+                landing,
+                of_mission.unwrap_or_else(|| Next::say(text)),
+            );
+        };
+        let mut reply = Reply::from(failure.clone());
+        // The agent may have made other commits since.
+        let same = Land {
+            commit: asked
+                .pull_request
+                .is_none()
+                .then(|| GitName(landing.commit.clone())),
+            reference: landing.reference.clone().map(GitName),
+            ..asked.clone()
+        };
+        let again = |text, request: Land| Next::call(text, "land", json!(request));
+        let hints = |option: &str| failure.hint.as_ref().is_some_and(|it| it.contains(option));
+        let next = match failure.refusal {
+            _ if reply.is_interrupted() && self.waits_for_persons && self.event_id.is_none() => {
+                (reply.state, reply.code) =
+                    (State::Refused, Some(Refusal::Expired.code().to_owned()));
+                Next::say("Persons have not decided in time. Tell your user.")
+            }
+            _ if reply.is_interrupted() => again(
+                "An outage has interrupted the landing. Repeat the call in a minute.",
+                Land {
+                    key: Some(landing.landing.clone()),
+                    ..asked.clone()
+                },
+            ),
+            Some(Refusal::CheckMissing) => again(
+                "A check has failed, and check_log has more of its log. Repair it, commit, and land again.",
+                Land {
+                    commit: self.name.clone(),
+                    ..same
+                },
+            ),
+            Some(Refusal::StaleHead) if hints("--rebase") && asked.pull_request.is_none() => again(
+                "The branch has moved on. Land with a rebase.",
+                Land {
+                    rebase: true,
+                    ..same
+                },
+            ),
+            Some(Refusal::Unauthorized) if hints("--ask") && !asked.ask => again(
+                "No grant reaches this landing. Ask persons to decide it.",
+                Land { ask: true, ..same },
+            ),
+            _ => reply.next.clone(),
+        };
+        Reply {
+            next,
+            untrusted_data: Some(landing),
+            ..reply
+        }
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Withdraw {
+    /// Digest of the intent.
+    intent: Id,
+    /// Why, for people.
+    reason: Option<String>,
+    /// Your name for this request. A repeat with it has the first outcome.
+    key: Option<Key>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Withdrawn {
+    intent: Id,
+}
+
+pub(crate) async fn withdraw(
+    door: Arc<Door>,
+    request: Withdraw,
+) -> Result<Reply<Withdrawn>, Failure> {
+    let Withdraw {
+        intent,
+        reason,
+        key,
+    } = request;
+    let (reason, event_id) = (
+        reason.as_deref().unwrap_or(NOT_WANTED),
+        key.as_ref().map(Key::event_id),
+    );
+    door.client
+        .withdraw(parse("intent", &intent.0)?, reason, event_id)
+        .await?;
+    Ok(Reply::new(
+        State::Done,
+        Withdrawn { intent },
+        Next::say("The intent is withdrawn."),
+    ))
+}

@@ -1,0 +1,340 @@
+//! The operations of a mission's agent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use redlatch_client::answer::{MissionChanged, NextStep};
+use redlatch_client::mission::{self, Act, Branch, Claim, ContractOptions};
+use redlatch_client::{Client, ExitCode, Failure};
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::world::{self, Monotonic};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::context::Door;
+use crate::reply::{Next, Reply, State};
+use crate::words::{GitName, Key, Mission, Number, parse, usage};
+
+/// Pause between two questions about a mission.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Where a mission is.
+#[derive(Default, Serialize, JsonSchema)]
+pub(crate) struct Position {
+    mission: Option<String>,
+    goal: String,
+    /// What the mission waits for, such as `land` or `confirm`. `nothing` after its end.
+    waits_for: String,
+    /// Who can do that.
+    who: Vec<String>,
+    /// What must be true after the current step or branch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    claim: Option<String>,
+    /// The command, ref, file or URL that proves it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    target: Option<String>,
+    /// Why a runner or a person has said no.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    objection: Option<String>,
+    /// How the mission has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outcome: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WhichMission {
+    /// The mission, such as m7. Default: your own.
+    mission: Option<Mission>,
+}
+
+/// The caller's mission that has the slot, or else its first one.
+pub(super) async fn own(client: &Client) -> Result<Option<Mission>, Failure> {
+    let caller = client
+        .for_call()
+        .await?
+        .signer()
+        .await?
+        .0
+        .subject
+        .subject_id;
+    let live = client.missions().await?.missions.into_iter();
+    let own = live
+        .filter(|it| it.agent == caller.as_str())
+        .min_by_key(|it| !it.has_slot);
+    Ok(own.map(|it| Mission(it.mission)))
+}
+
+pub(crate) async fn next(door: Arc<Door>, which: WhichMission) -> Result<Reply<Position>, Failure> {
+    let named = match which.mission {
+        Some(named) => Some(named),
+        None => own(&door.client).await?,
+    };
+    let Some(name) = named else {
+        let position = Position {
+            waits_for: "nothing".to_owned(),
+            ..Position::default()
+        };
+        return Ok(Reply::new(
+            State::Done,
+            position,
+            Next::say("You have no mission. You can land without one."),
+        ));
+    };
+    position(&door.client, &name).await
+}
+
+pub(super) async fn wait(door: &Door, name: &Mission) -> Result<Reply<Position>, Failure> {
+    let until = Monotonic::now().plus(door.wait);
+    loop {
+        let reply = position(&door.client, name).await?;
+        if reply.state != State::Waiting || Monotonic::now() >= until {
+            return Ok(reply);
+        }
+        world::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Failure> {
+    let step = match client.next_step(Some(name.number())).await {
+        Ok(step) => step,
+        Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
+        Err(failure) => {
+            let report = client.mission(name.number()).await?;
+            report.ended_at.ok_or(failure)?;
+            let position = Position {
+                mission: Some(report.mission),
+                goal: report.goal,
+                waits_for: "nothing".to_owned(),
+                outcome: Some(report.state),
+                ..Position::default()
+            };
+            return Ok(Reply::new(
+                State::Done,
+                position,
+                Next::say("The mission has ended."),
+            ));
+        }
+    };
+    let (state, next) = advice(&step);
+    let (claim, target) = step.contract.map(|it| (it.claim, it.target)).unzip();
+    let position = Position {
+        mission: Some(step.mission),
+        goal: step.goal,
+        waits_for: step.next,
+        who: step.who,
+        claim,
+        target,
+        objection: step.failed.or(step.declined),
+        outcome: None,
+    };
+    Ok(Reply::new(state, position, next))
+}
+
+/// The call that does the same as the command of `redlatch mission next`.
+fn advice(step: &NextStep) -> (State, Next) {
+    let words: Vec<&str> = step.command.iter().flat_map(|it| it.split(' ')).collect();
+    let option = |name: &str| words.iter().skip_while(|it| **it != name).nth(1).copied();
+    let number = |text: Option<&str>| text.and_then(|it| it.parse::<u32>().ok());
+    let mission = &step.mission;
+    let update = |text, action: &str, mut more: Value| {
+        (more["mission"], more["action"]) = (json!(mission), json!(action));
+        Next::call(text, "mission_update", more)
+    };
+    let wait = |text| {
+        (
+            State::Waiting,
+            Next::call(text, "wait", json!({ "mission": mission })),
+        )
+    };
+    let next = match step.next.as_str() {
+        _ if matches!(step.stopped_by.as_deref(), Some("red_latched" | "frozen")) => {
+            return (State::Stopped, Next::stopped());
+        }
+        "ready" => Next::call(
+            "Send the mission's brief again, as `brief`.",
+            "mission_new",
+            json!({ "renew": mission }),
+        ),
+        "land" => Next::call(
+            "Do the work of this step, commit it, and land it.",
+            "land",
+            json!({ "mission": mission, "step": number(option("--step")), "ref": option("--ref") }),
+        ),
+        "claim" if option("--land").is_some() => update(
+            "The step has failed on the landed commit. Open a branch that lands a repair.",
+            "branch",
+            json!({ "cause": option("--cause"), "land": option("--land") }),
+        ),
+        "claim" => update(
+            "Make the claim true, and then say so. Others verify it, and read your `note`.",
+            "claim",
+            json!({ "commit": option("--commit"), "absent": words.contains(&"--absent") }),
+        ),
+        "resolve" => update(
+            "Work on this open branch, or park it.",
+            "enter",
+            json!({ "branch": words.last() }),
+        ),
+        "complete" => update(
+            "Every step is proven. Complete the mission.",
+            "complete",
+            json!({}),
+        ),
+        "confirm" | "judge" => return wait("A person must answer. Tell your user, and wait."),
+        _ => return wait("Others work on the mission. Wait."),
+    };
+    (State::Done, next)
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Changed {
+    mission: String,
+    /// What the call did, such as `claimed`.
+    result: String,
+}
+
+fn changed(answer: MissionChanged) -> Reply<Changed> {
+    let changed = Changed {
+        mission: answer.mission.id().to_string(),
+        result: answer.result,
+    };
+    let next = Next::call(
+        "Ask what follows.",
+        "mission_next",
+        json!({ "mission": changed.mission }),
+    );
+    Reply::new(State::Done, changed, next)
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Propose {
+    /// TOML with `goal = "…"` and `[[steps]]`. A step has `land = "main"`, or `command = "make test"`, or `read = "URL"`
+    /// with `expected = "…"`, or `judge = "…"` with `claim = "…"`.
+    brief: String,
+    /// Only renew the readiness of this mission.
+    renew: Option<Mission>,
+    /// Your name for this request. A repeat with it has the first outcome.
+    key: Option<Key>,
+}
+
+pub(crate) async fn propose(door: Arc<Door>, request: Propose) -> Result<Reply<Changed>, Failure> {
+    let folder =
+        tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
+    let file = folder.path().join("brief");
+    file::create_file(&file, request.brief.as_bytes(), Access::Private)?;
+    let path = file.display().to_string();
+    let request = mission::New {
+        file,
+        renew: request.renew.as_ref().map(Mission::number),
+        event_id: request.key.as_ref().map(Key::event_id),
+    };
+    match door.client.propose_mission(&request).await {
+        Ok(proposed) => Ok(changed(proposed.answer)),
+        Err(failure) => Err(Failure {
+            text: failure.text.replace(&path, "`brief`"),
+            ..failure
+        }),
+    }
+}
+
+#[derive(Clone, Copy, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    Claim,
+    Branch,
+    Enter,
+    Park,
+    Spend,
+    Complete,
+    Cancel,
+    GiveUp,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Update {
+    /// The mission, such as m7.
+    mission: Mission,
+    /// `claim` the current step. Open a `branch` for something unforeseen, and `enter` or `park` it. `spend` before a paid
+    /// action. `cancel` a draft.
+    action: Action,
+    /// For people: an explanation, the purpose of `spend`, or the reason to `give_up`.
+    note: Option<String>,
+    /// claim: the commit on which the step holds.
+    commit: Option<GitName>,
+    /// claim: the target does not exist.
+    #[serde(default)]
+    absent: bool,
+    /// branch: a short name of the cause.
+    cause: Option<String>,
+    /// branch: issue (default), tool_gap, consent, spending or judgement.
+    kind: Option<String>,
+    /// branch: a landing on this ref ends it.
+    land: Option<GitName>,
+    /// branch: it ends when a runner sees this command pass.
+    command: Option<String>,
+    /// branch: it ends when a person has looked at this, and agrees with `note`.
+    judge: Option<String>,
+    /// enter, park: number of the branch.
+    branch: Option<Number>,
+    /// spend, or a branch of the kind spending: the amount.
+    amount: Option<Number>,
+    /// Your name for this request. A repeat with it has the first outcome.
+    key: Option<Key>,
+}
+
+impl Update {
+    fn act(self) -> Result<Act, Failure> {
+        let missing = |name| usage(format!("this action needs `{name}`"));
+        let branch = self
+            .branch
+            .map(|it| it.value())
+            .ok_or_else(|| missing("branch"));
+        let (amount, note) = (self.amount.map(|it| it.value()), self.note);
+        Ok(match self.action {
+            Action::Claim => Act::Claim(Claim {
+                commit: self.commit.map(|it| it.0),
+                absent: self.absent,
+                note: note.unwrap_or_default(),
+                ..Claim::default()
+            }),
+            Action::Branch => Act::Branch(Box::new(Branch {
+                cause: parse("cause", &self.cause.ok_or_else(|| missing("cause"))?)?,
+                kind: parse("kind", self.kind.as_deref().unwrap_or("issue"))?,
+                parallel: false,
+                amount: amount.unwrap_or_default(),
+                contract: ContractOptions {
+                    land: self.land.map(|it| it.0),
+                    command: self.command,
+                    judge: self.judge,
+                    claim: note,
+                    ..ContractOptions::default()
+                },
+            })),
+            Action::Enter => Act::Enter(branch?),
+            Action::Park => Act::Park(branch?),
+            Action::Spend => Act::Spend(
+                amount.ok_or_else(|| missing("amount"))?,
+                note.ok_or_else(|| missing("note"))?,
+            ),
+            Action::Complete => Act::Complete(note.into_iter().collect()),
+            Action::Cancel => Act::CancelDraft,
+            Action::GiveUp => Act::GiveUp(note.ok_or_else(|| missing("note"))?),
+        })
+    }
+}
+
+pub(crate) async fn update(door: Arc<Door>, update: Update) -> Result<Reply<Changed>, Failure> {
+    let (mission, event_id) = (
+        update.mission.number(),
+        update.key.as_ref().map(Key::event_id),
+    );
+    Ok(changed(
+        door.client
+            .act_on_mission(mission, &update.act()?, event_id)
+            .await?,
+    ))
+}

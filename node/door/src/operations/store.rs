@@ -1,0 +1,112 @@
+//! The files in which landings outlive their server. They are in the clone's git folder.
+//!
+//! A server holds a landing's lock while it works on it. So several servers can share a clone, and a record without an
+//! end and without a lock belongs to a server that has died.
+
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use redlatch_client::git::Git;
+use redlatch_client::{Client, ExitCode, Failure};
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::{json, world};
+use redlatch_types::Digest;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::words::Key;
+
+/// How long an unchanged record is kept. No intent of a landing lives as long.
+const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+/// The folder for the landings of one agent.
+pub(super) struct Store(PathBuf);
+
+/// The place of one landing.
+#[derive(Clone)]
+pub(super) struct Slot(PathBuf);
+
+impl Store {
+    pub(super) fn open(client: &Client) -> Result<Store, Failure> {
+        let found = Git::in_folder(Path::new(".")).line(&[
+            "rev-parse",
+            "--path-format=absolute",
+            "--git-common-dir",
+        ]);
+        let hint = "Start the server in a clone, or name one with --source.";
+        let folder = found.map_err(|error| Failure::from(error).hint(hint))?;
+        let agent = client.key()?.public_key().to_string();
+        Ok(Store(
+            Path::new(&folder).join("redlatch/landings").join(agent),
+        ))
+    }
+
+    pub(super) fn slot(&self, key: &Key) -> Slot {
+        Slot(
+            self.0
+                .join(format!("{}.json", Digest::of(key.0.as_bytes()))),
+        )
+    }
+
+    /// Removes old records, and returns the others.
+    pub(super) fn recent(&self) -> Vec<Slot> {
+        let paths = std::fs::read_dir(&self.0)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.path());
+        let slots = paths
+            .filter(|it| it.extension().is_some_and(|it| it == "json"))
+            .map(Slot);
+        let (old, recent): (Vec<Slot>, Vec<Slot>) = slots.partition(Slot::is_old);
+        for Slot(path) in old {
+            let _ =
+                std::fs::remove_file(path.with_extension("lock")).and(std::fs::remove_file(path));
+        }
+        recent
+    }
+}
+
+impl Slot {
+    /// `None` while another task or process has the lock.
+    pub(super) fn try_lock(&self) -> Result<Option<File>, Failure> {
+        let path = self.0.with_extension("lock");
+        let folder = path.parent().unwrap_or(&path);
+        std::fs::create_dir_all(folder).map_err(FileError::io("create", folder))?;
+        let lock = File::create(&path).map_err(FileError::io("create", &path))?;
+        match lock.try_lock() {
+            Ok(()) => Ok(Some(lock)),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(error)) => Err(FileError::io("lock", &path)(error).into()),
+        }
+    }
+
+    pub(super) fn read<T: DeserializeOwned>(&self) -> Result<Option<T>, Failure> {
+        let read = file::read_if_exists(&self.0)?.map(|it| json::read(&it));
+        read.transpose().map_err(|why| {
+            Failure::new(
+                ExitCode::Error,
+                format!("cannot read {}: {why}", self.0.display()),
+            )
+            .hint("Delete that file, and land again.")
+        })
+    }
+
+    pub(super) fn write(&self, record: &impl Serialize) -> Result<(), Failure> {
+        let text = serde_json::json!(record).to_string();
+        Ok(file::replace_file(
+            &self.0,
+            text.as_bytes(),
+            Access::Private,
+        )?)
+    }
+
+    fn is_old(&self) -> bool {
+        let now = UNIX_EPOCH + Duration::from_millis(world::now_unix_ms());
+        self.0
+            .metadata()
+            .and_then(|it| it.modified())
+            .is_ok_and(|it| it + KEPT < now)
+    }
+}

@@ -1,0 +1,129 @@
+//! The texts in arguments. Each type accepts exactly what the pattern in its schema says.
+
+use std::borrow::Cow;
+use std::fmt::Display;
+use std::str::FromStr;
+
+use redlatch_client::{ExitCode, Failure};
+use redlatch_types::{Digest, EventId, MissionNumber};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+
+macro_rules! word {
+    ($(#[$about:meta])* $name:ident, $pattern:literal, $accepts:expr) => {
+        $(#[$about])*
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(try_from = "String")]
+        pub(crate) struct $name(pub(crate) String);
+
+        impl TryFrom<String> for $name {
+            type Error = &'static str;
+
+            fn try_from(text: String) -> Result<$name, &'static str> {
+                let accepts: fn(&str) -> bool = $accepts;
+                accepts(&text).then_some($name(text)).ok_or(concat!("a text must match ", $pattern))
+            }
+        }
+
+        impl JsonSchema for $name {
+            fn schema_name() -> Cow<'static, str> {
+                stringify!($name).into()
+            }
+
+            fn json_schema(_: &mut SchemaGenerator) -> Schema {
+                json_schema!({ "type": "string", "pattern": $pattern })
+            }
+        }
+    };
+}
+
+word!(
+    /// The caller's name for a request.
+    Key,
+    "^[A-Za-z0-9._:-]{1,128}$",
+    |it| consists_of(it, 128, |it| it.is_ascii_alphanumeric() || "._:-".contains(it))
+);
+word!(
+    /// The digest of an intent or a log.
+    Id,
+    "^[0-9a-f]{64}$",
+    |it| it.len() == 64 && consists_of(it, 64, |it| matches!(it, '0'..='9' | 'a'..='f'))
+);
+word!(
+    /// A mission, such as m7.
+    Mission,
+    "^m[0-9]{1,18}$",
+    |it| it.strip_prefix('m').is_some_and(is_number)
+);
+word!(
+    /// A number that may be too large for a reader of JSON.
+    Number,
+    "^[0-9]{1,18}$",
+    is_number
+);
+word!(
+    /// A name that git cannot take for an option.
+    GitName,
+    "^[^\\x00-\\x20-][^\\x00-\\x20]{0,254}$",
+    |it| !it.starts_with('-') && consists_of(it, 255, |it| it > ' ')
+);
+
+fn consists_of(text: &str, chars_max: usize, is_allowed: fn(char) -> bool) -> bool {
+    (1..=chars_max).contains(&text.chars().count()) && text.chars().all(is_allowed)
+}
+
+fn is_number(text: &str) -> bool {
+    consists_of(text, 18, |it| it.is_ascii_digit())
+}
+
+impl Key {
+    /// The same key always leads to the same command in the journal.
+    pub(crate) fn event_id(&self) -> EventId {
+        EventId(Digest::of_parts(&[
+            b"redlatch/v1/door-key\0",
+            self.0.as_bytes(),
+        ]))
+    }
+}
+
+impl Mission {
+    pub(crate) fn number(&self) -> MissionNumber {
+        MissionNumber(self.0[1..].parse().unwrap_or_default())
+    }
+}
+
+impl Number {
+    pub(crate) fn value(&self) -> u64 {
+        self.0.parse().unwrap_or_default()
+    }
+}
+
+/// Reads the argument `name` as a type of the client library.
+pub(crate) fn parse<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, Failure> {
+    text.parse()
+        .map_err(|error| usage(format!("`{name}`: {error}")))
+}
+
+pub(crate) fn usage(text: impl Into<String>) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_a_name_that_looks_like_an_option_or_has_several_words() {
+        let accepts = |text: &str| GitName::try_from(text.to_owned()).is_ok();
+        assert!(
+            ["HEAD~1", "refs/heads/a-b", "größe"]
+                .into_iter()
+                .all(accepts)
+        );
+        assert!(
+            !["", "--upload-pack=x", "a b", "a\nb", &"a".repeat(256)]
+                .into_iter()
+                .any(accepts)
+        );
+    }
+}

@@ -1,0 +1,122 @@
+//! The connections of agents that have called recently. Only this node's memory has them, and no decision reads them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_link::world::Monotonic;
+use redlatch_proto::v1;
+
+/// How long a silent connection counts as present.
+const TIME_TO_LIVE: Duration = Duration::from_secs(30);
+/// Most connections of one subject. A further one replaces the one that has been silent longest.
+const PER_SUBJECT_MAX: usize = 16;
+/// Most connections in an answer.
+const LISTED_MAX: usize = 1_024;
+const INGRESS_BYTES_MAX: usize = 16;
+const ACTIVITY_BYTES_MAX: usize = 200;
+
+/// The connections of each subject, in the order of their last calls.
+#[derive(Debug, Default)]
+pub(crate) struct Presence(BTreeMap<String, Vec<(v1::Connection, Monotonic)>>);
+
+impl Presence {
+    /// Notes a call of a subject's connection.
+    ///
+    /// # Errors
+    /// A sentence with the limits, if the connection exceeds one.
+    pub(crate) fn note(
+        &mut self,
+        subject: &str,
+        own: v1::Connection,
+        now: Monotonic,
+    ) -> Result<(), String> {
+        if own.instance.len() != 32
+            || own.ingress.len() > INGRESS_BYTES_MAX
+            || own.activity.len() > ACTIVITY_BYTES_MAX
+        {
+            return Err(format!(
+                "`instance` has 32 bytes, `ingress` at most {INGRESS_BYTES_MAX}, and `activity` at most {ACTIVITY_BYTES_MAX}"
+            ));
+        }
+        let connections = self.0.entry(subject.to_owned()).or_default();
+        connections.retain(|(it, _)| it.instance != own.instance);
+        if !own.is_closed {
+            connections.push((own, now));
+        }
+        if connections.len() > PER_SUBJECT_MAX {
+            connections.remove(0);
+        }
+        Ok(())
+    }
+
+    /// Forgets the silent connections, and lists the others.
+    pub(crate) fn list(&mut self, now: Monotonic) -> Vec<v1::Present> {
+        self.0.retain(|_, connections| {
+            connections.retain(|(_, at)| now.since(*at) < TIME_TO_LIVE);
+            !connections.is_empty()
+        });
+        let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let present = self.0.iter().flat_map(|(subject, connections)| {
+            connections.iter().map(move |(connection, at)| v1::Present {
+                subject: subject.clone(),
+                connection: Some(connection.clone()),
+                age_ms: ms(now.since(*at)),
+                time_to_live_ms: ms(TIME_TO_LIVE.saturating_sub(now.since(*at))),
+            })
+        });
+        present.take(LISTED_MAX).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn connection(instance: u8) -> v1::Connection {
+        v1::Connection {
+            instance: vec![instance; 32],
+            ..v1::Connection::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn forgets_a_connection_that_is_silent_or_closed() {
+        let (mut presence, start) = (Presence::default(), Monotonic::now());
+        let later = start.plus(TIME_TO_LIVE / 2);
+        for (instance, at) in [(1, start), (2, start), (3, later), (2, later)] {
+            presence.note("agent", connection(instance), at).unwrap();
+        }
+        assert_eq!(presence.list(later).len(), 3);
+        let closed = v1::Connection {
+            is_closed: true,
+            ..connection(3)
+        };
+        presence.note("agent", closed, later).unwrap();
+
+        let listed = presence.list(start.plus(TIME_TO_LIVE));
+        assert_eq!(listed.len(), 1);
+        assert_eq!(listed[0].connection, Some(connection(2)));
+        assert_eq!(
+            (listed[0].age_ms, listed[0].time_to_live_ms),
+            (15_000, 15_000)
+        );
+    }
+
+    #[tokio::test]
+    async fn one_subject_cannot_replace_or_crowd_out_another() {
+        let (mut presence, now) = (Presence::default(), Monotonic::now());
+        presence.note("quiet", connection(0), now).unwrap();
+        for instance in 0..=u8::MAX {
+            presence.note("busy", connection(instance), now).unwrap();
+        }
+        let long = v1::Connection {
+            activity: "x".repeat(ACTIVITY_BYTES_MAX + 1),
+            ..connection(1)
+        };
+        assert!(presence.note("quiet", long, now).is_err());
+
+        let listed = presence.list(now);
+        assert_eq!(listed.len(), PER_SUBJECT_MAX + 1);
+        assert_eq!(listed[PER_SUBJECT_MAX].subject, "quiet");
+    }
+}

@@ -1,0 +1,109 @@
+"""An agent that knows only what the tools answer, on the official Python client. The script also plays the persons."""
+
+import asyncio
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+from mcp import Client, StdioServerParameters
+
+Json = dict[str, Any]
+
+BRIEF = """
+goal = "Add a test"
+[[steps]]
+land = "main"
+[[steps]]
+command = "sh check.sh"
+"""
+
+
+def commit(file: str, content: str) -> None:
+    Path(file).write_text(content + "\n")
+    subprocess.run(["git", "add", file], check=True)
+    subprocess.run(["git", "commit", "--quiet", "-m", file], check=True)
+
+
+def person(*words: str) -> None:
+    done = subprocess.run(["redlatch", "--dir", sys.argv[1], *words], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done
+
+
+class Agent:
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self.called: set[str] = set()
+
+    async def call(self, tool: str, arguments: Json) -> Json:
+        self.called.add(tool)
+        reply = (await self.client.call_tool(tool, arguments)).structured_content
+        assert isinstance(reply, dict)
+        print(f"agents: {tool} {reply['state']}: {reply['next']['text']}")
+        return reply
+
+    async def follow(self, tool: str, arguments: Json) -> Json:
+        """Makes the next call until an answer names none. Does the work that the answers ask for."""
+        while True:
+            reply = await self.call(tool, arguments)
+            data = reply.get("untrusted_data", {})
+            if reply.get("code") == "check_missing":
+                log = await self.call("check_log", {})
+                commit(re.findall(r"FAILED (\S+)", log["untrusted_data"]["end"])[0], "true")
+            elif data.get("waits_for") == "land":
+                commit("mission.test", "true")
+            elif data.get("waits_for") == "confirm":
+                person("mission", "confirm", data["mission"], "--yes")
+            elif data.get("waits_for") == "judge":
+                person("mission", "answer", data["mission"], "--yes")
+            if "tool" not in reply["next"]:
+                return reply
+            tool, arguments = reply["next"]["tool"], reply["next"]["arguments"]
+
+
+async def lands_after_a_repair(agent: Agent) -> None:
+    commit("python.test", "false")
+    landed = await agent.follow("status", {})
+    assert landed["state"] == "done" and "check_log" in agent.called, landed
+    proof = await agent.call("receipt", {"intent": landed["untrusted_data"]["intent"]})
+    Path("../receipt").write_text(proof["untrusted_data"]["receipt"])
+    person("receipt", "verify", "../receipt", "--policy", f"{sys.argv[1]}/trust-policy.txt")
+    assert (await agent.call("journal", {}))["untrusted_data"]["events"]
+
+
+async def finishes_a_mission(agent: Agent) -> None:
+    ended = await agent.follow("mission_new", {"brief": BRIEF})
+    assert ended["untrusted_data"]["outcome"] == "complete", ended
+
+
+async def withdraws_what_waits_for_persons(agent: Agent) -> None:
+    commit("check.sh", "echo changed")
+    reply = await agent.call("land", {})
+    while not reply["untrusted_data"]["intent"]:
+        assert reply["state"] == "waiting", reply
+        reply = await agent.call("wait", reply["next"]["arguments"])
+    await agent.call("withdraw", {"intent": reply["untrusted_data"]["intent"]})
+    assert (await agent.follow("wait", reply["next"]["arguments"]))["state"] == "refused"
+
+
+async def stops_at_a_red(agent: Agent) -> None:
+    person("red", "raise", "--scope", "subject:agent", "--reason", "drill")
+    commit("late.test", "true")
+    assert (await agent.follow("land", {}))["state"] == "stopped"
+    assert (await agent.follow("status", {}))["state"] == "stopped"
+
+
+async def main() -> None:
+    server = json.loads(Path(".mcp.json").read_text())["mcpServers"]["redlatch"]
+    async with Client(StdioServerParameters(**server)) as client:
+        assert client.protocol_version == "2026-07-28"
+        agent = Agent(client)
+        for part in (lands_after_a_repair, finishes_a_mission, withdraws_what_waits_for_persons, stops_at_a_red):
+            await part(agent)
+        await agent.call("wait", {"mission": "m1"})
+        assert agent.called == {tool.name for tool in (await client.list_tools()).tools}, agent.called
+
+
+asyncio.run(main())

@@ -1,0 +1,43 @@
+// Calls every tool with the official TypeScript client, which checks each answer against the tool's schema.
+
+import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { Client } from "@modelcontextprotocol/sdk/client/index.js";
+import { StdioClientTransport } from "@modelcontextprotocol/sdk/client/stdio.js";
+
+type Arguments = Record<string, unknown>;
+type Reply = {
+  state: string;
+  code?: string;
+  next: { tool?: string; arguments?: Arguments };
+  untrusted_data: Arguments;
+};
+
+const client = new Client({ name: "interop", version: "1" });
+await client.connect(new StdioClientTransport(JSON.parse(readFileSync(".mcp.json", "utf8")).mcpServers.redlatch));
+const uncalled = new Set((await client.listTools()).tools.map((tool) => tool.name));
+
+async function call(name: string, values: Arguments, state = "done"): Promise<Reply> {
+  uncalled.delete(name);
+  const reply = (await client.callTool({ name, arguments: values })).structuredContent as Reply;
+  if (reply.state !== state && ["waiting", "unavailable", "unknown"].includes(reply.state) && reply.next.tool) {
+    return call(reply.next.tool, reply.next.arguments ?? {}, state);
+  }
+  assert.equal(reply.state, state, JSON.stringify(reply));
+  return reply;
+}
+
+await call("status", {});
+execSync("echo true > typescript.test && git add typescript.test && git commit -q -m typescript");
+const { landing, intent } = (await call("land", {})).untrusted_data;
+await call("wait", { landing });
+assert.match(String((await call("check_log", {})).untrusted_data.end), /typescript.test/);
+await call("receipt", { intent });
+await call("withdraw", { intent }, "refused");
+await call("journal", { limit: 3 });
+const { mission } = (await call("mission_new", { brief: 'goal = "Try"\n[[steps]]\nland = "main"' })).untrusted_data;
+await call("mission_next", {}, "waiting");
+await call("mission_update", { mission, action: "cancel" });
+assert.deepEqual([...uncalled], []);
+await client.close();
