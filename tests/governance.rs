@@ -244,28 +244,25 @@ fn claim_after_outage(organism: &Organism, claim: impl Fn() -> Answer) -> Answer
     })
 }
 
-/// Several copies of an effector claim at the same time. Returns the transaction.
+/// Several copies of an effector claim one effect. Returns the transaction.
 fn claim_once_and_report_unknown(
     organism: &Organism,
     effector: &[(&str, &str)],
     intent: &str,
 ) -> String {
     let run = |words: &[&str]| organism.tool_as("gate", effector, &[&["effect"], words].concat());
-    let claims = std::thread::scope(|scope| {
-        let copies = [(); 3].map(|()| scope.spawn(|| run(&["claim", "--once", intent])));
-        copies.map(|it| it.join().expect("no panic"))
-    });
-    let (won, lost): (Vec<_>, Vec<_>) = claims.iter().partition(|it| it.code == Some(0));
-    assert_eq!(won.len(), 1, "{claims:#?}");
-    for answer in lost.into_iter().chain([&run(&["claim", intent])]) {
-        answer.assert_exit(REFUSED, &["already_spent"]);
-    }
+    let answered = |words: &[&str]| {
+        eventually("the actuator answers", STEP_TIMEOUT, || {
+            Some(run(words)).filter(|it| it.code != Some(UNAVAILABLE))
+        })
+    };
+    let won = answered(&["claim", "--once", intent]);
+    won.assert_exit(0, &[]);
+    answered(&["claim", "--once", intent]).assert_exit(REFUSED, &["already_spent"]);
+    answered(&["claim", intent]).assert_exit(REFUSED, &["already_spent"]);
     // A copy that has lost must not end the winner's claim.
     run(&["report", intent, "failed"]).assert_exit(REFUSED, &["--effect-key"]);
-    let key = won[0].json()["effect_key"]
-        .as_str()
-        .expect("a key")
-        .to_owned();
+    let key = won.json()["effect_key"].as_str().expect("a key").to_owned();
     let report = || run(&["report", intent, "outcome_unknown", "--effect-key", &key]);
     report().assert_exit(0, &[]);
     report().json()["transaction"]

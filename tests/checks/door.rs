@@ -100,7 +100,11 @@ fn hook(clone: &Checkout, line: &str, command: &str) -> Answer {
 fn a_restarted_server_finishes_the_landing_that_persons_have_approved() {
     let (organism, clone) = checked_organism("mcp", &[]);
     let _runner = Runner::start(&organism, "runner", "runner");
-    Answer::of(&mut clone.command("operator", "mcp")).assert_exit(2, &["only an agent's key"]);
+    // The server also starts if the nodes are slow. Its input is closed, so it then ends with success.
+    let refusal =
+        || Some(Answer::of(&mut clone.command("operator", "mcp"))).filter(|it| it.code != Some(0));
+    eventually("another key is refused", STEP_TIMEOUT, refusal)
+        .assert_exit(2, &["only an agent's key"]);
     // Persons decide a change of the check's own script.
     let commit = clone.commit("check.sh", "echo changed\n");
     let (mut first, mut second) = (Mcp::start(&clone), Mcp::start(&clone));

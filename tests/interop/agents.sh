@@ -37,7 +37,7 @@ redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' >../d
 await ../dev.log 'organism land'
 redlatch --dir ../organism attach claude
 
-node ../client.mjs
+timeout 600 node ../client.mjs
 echo "agents: the TypeScript client has called every tool ($SECONDS s)"
 
 # The trial gets a clone without commits, so that it lands nothing.
@@ -55,5 +55,5 @@ curl --silent --show-error --fail --cacert ../tls.pem --oauth2-bearer "$(cat ../
     --suppress-health-check too_slow >schemathesis.log) || { cat ../schemathesis.log >&2 && exit 1; }
 echo "agents: schemathesis has found nothing: $(grep -A1 '^Test cases' ../schemathesis.log | tail -n 1 | xargs) ($SECONDS s)"
 
-"$python" "$scripts/agent.py" "$work/organism"
+timeout 900 "$python" "$scripts/agent.py" "$work/organism"
 echo "agents: the Python agent has landed, repaired, finished a mission and stopped ($SECONDS s)"

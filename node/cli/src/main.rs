@@ -302,7 +302,18 @@ fn main() -> ExitCode {
         .enable_all()
         .build();
     let done = match runtime {
-        Ok(runtime) => runtime.block_on(run(arguments)),
+        Ok(runtime) => {
+            let serves_agent = matches!(
+                arguments.command,
+                Command::Mcp(_) | Command::Serve(_) | Command::Hook(_)
+            );
+            let done = runtime.block_on(run(arguments));
+            if serves_agent {
+                // A task may wait for a git that hangs, and holds the lock of its landing meanwhile.
+                runtime.shutdown_background();
+            }
+            done
+        }
         Err(error) => Err(Failure::new(
             exit::ExitCode::Error,
             format!("cannot start the async runtime: {error}"),

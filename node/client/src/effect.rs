@@ -273,8 +273,9 @@ fn not_claimed(failure: Failure, intent: IntentDigest, key: Option<Digest>) -> F
     match (failure.refusal, key) {
         (Some(Refusal::AlreadySpent), _) => failure.hint(format!("do not carry out the effect: {show} says how far it is")),
         (None, Some(key)) => failure.hint(format!(
-            "{CLAIM_AGAIN}; if that is refused, and -o json of {show} has the effect key {key}, report it as failed"
-        )),
+            "{CLAIM_AGAIN}, with --once. If that is refused, and redlatch -o json intent show {intent} has the effect key \
+             {key}, run redlatch effect report {intent} failed --effect-key {key}"
+)),
         _ => failure,
     }
 }

@@ -34,6 +34,8 @@ use redlatch_types::records::{RaiseOrderV1, RedScope, Text};
 use redlatch_types::{Canonical, Digest, Envelope, EventId};
 use tonic::Status;
 
+pub use own::OwnStop;
+
 use crate::answer::Raised;
 use crate::client::{Client, random};
 use crate::failure::Failure;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_client::client::random;
+use redlatch_client::red::OwnStop;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_link::world;
 use schemars::generate::SchemaSettings;
@@ -239,11 +240,17 @@ impl Operation {
             _ => Failure::new(ExitCode::Indeterminate, "the call has not ended in time").into(),
         };
         if reply.is_interrupted() && reply.next.tool.is_none() {
-            reply.next = Next::call(
-                "Repeat the call in a minute. A repeat has no second effect.",
-                self.name,
-                arguments.into(),
-            );
+            reply.next = match self.effect {
+                // HEAD may be another commit by then.
+                Effect::Proposes => Next::say(
+                    "Repeat the call in a minute, with the id of the same commit as `commit`.",
+                ),
+                _ => Next::call(
+                    "Repeat the call in a minute. A repeat has no second effect.",
+                    self.name,
+                    arguments.into(),
+                ),
+            };
         }
         Ok(reply)
     }
@@ -262,8 +269,14 @@ impl Operation {
             .code
             .as_deref()
             .is_some_and(|it| CODES_OF_STOPS.contains(&it));
-        if may_be_stop && matches!(door.client.own_stop().await, Ok(Some(_))) {
-            (reply.state, reply.next) = (State::Stopped, Next::stopped());
+        if may_be_stop {
+            match door.client.own_stop().await {
+                Ok(Some(OwnStop::Covers(_))) => {
+                    (reply.state, reply.next) = (State::Stopped, Next::stopped())
+                }
+                Ok(Some(OwnStop::Pending)) => reply.next = Next::pending(),
+                _ => {}
+            }
         }
         reply
     }

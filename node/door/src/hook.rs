@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_client::git::{self, Git};
+use redlatch_client::red::OwnStop;
 use redlatch_client::{Failure, Reporter, escape};
 use redlatch_link::{json, world};
 use redlatch_terminal::{Common, Done, output};
@@ -86,12 +87,16 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
         .client("agent")?
         .with_reporter(Reporter::default())
         .with_deadline(limit);
-    if let Some(stop) = client.own_stop().await? {
-        return Ok(Some(format!(
-            "{} Cause: {}.",
-            Next::stopped().text,
-            escape::line(&stop)
-        )));
+    match client.own_stop().await? {
+        Some(OwnStop::Covers(stop)) => {
+            return Ok(Some(format!(
+                "{} Cause: {}.",
+                Next::stopped().text,
+                escape::line(&stop)
+            )));
+        }
+        Some(OwnStop::Pending) => return Ok(Some(Next::pending().text)),
+        None => {}
     }
     let pushed = pushed_branches(&command_of(&call));
     if pushed.is_empty() {

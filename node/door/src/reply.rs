@@ -69,6 +69,14 @@ impl Next {
         }
     }
 
+    pub(crate) fn pending() -> Next {
+        Next::call(
+            "A RED has been raised, and may cover you. Try again in a few seconds.",
+            "status",
+            Value::Null,
+        )
+    }
+
     pub(crate) fn stopped() -> Next {
         Next::say(
             "A stop covers you, and only persons can end it. Tell your user, and do not try another way.",

@@ -52,7 +52,7 @@ class Agent:
             if reply.get("code") == "check_missing":
                 log = await self.call("check_log", {})
                 commit(re.findall(r"FAILED (\S+)", log["untrusted_data"]["end"])[0], "true")
-            elif data.get("waits_for") == "land":
+            elif data.get("waits_for") == "land" and not Path("mission.test").exists():
                 commit("mission.test", "true")
             elif data.get("waits_for") == "confirm":
                 person("mission", "confirm", data["mission"], "--yes")

@@ -363,6 +363,17 @@ pub(super) fn hint_in(text: &str) -> Option<&'static str> {
     found.map(|(_, hint)| *hint)
 }
 
+impl Failure {
+    /// Whether an outage has ended the decision, so that the same proposal can succeed later.
+    pub fn is_caused_by_outage(&self) -> bool {
+        let causes = [OFFLINE, SENTINEL_SILENT, STOP_PATH_UNTESTED, ROSTER_CHANGED];
+        causes
+            .iter()
+            .any(|it| self.text.contains(&format!("Cause: {it}")))
+            && self.refusal != Some(Refusal::CheckMissing)
+    }
+}
+
 /// Checks that an approval of an undecided intent can still lead to its commit.
 ///
 /// # Errors

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_types::MissionNumber;
 use redlatch_types::records::{ActionClass, ClientIdentityV1, RedScope};
 
@@ -10,31 +11,31 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::status;
 
+/// Pause before the nodes are asked again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Why the caller must not work now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OwnStop {
+    /// This stop covers the caller until persons end it.
+    Covers(String),
+    /// The stop of a RED is not complete, and may come to cover the caller.
+    Pending,
+}
+
 impl Client {
-    /// Describes a stop that covers this subject, its landings, one of its repositories or one of its missions. A RED
-    /// covers every subject until its stop is complete. The answer is not proven.
+    /// Finds a stop that covers this subject, all landings, one of its repositories or one of its missions. The answer is
+    /// not proven.
     ///
     /// # Errors
     /// [`Failure`] if no node with a majority behind it answers. A stop may then exist.
-    pub async fn own_stop(&self) -> Result<Option<String>, Failure> {
+    pub async fn own_stop(&self) -> Result<Option<OwnStop>, Failure> {
         let client = &self.for_call().await?;
-        // A node that is down must leave time for the later questions.
-        let hurried = client.with_deadline((client.deadline() / 2).min(Duration::from_secs(3)));
-        let (status, signer) = futures::join!(status::of_nodes(&hurried), client.signer());
-        let (status, (signer, rules)) = (status?, signer?);
-        if status.nodes.iter().all(|it| it.unreachable.is_some()) {
-            return Err(Failure::new(
-                ExitCode::Unavailable,
-                "no node says whether a RED is pending",
-            ));
-        }
-        let is_pending = |it: &&String| it.starts_with("latch ") && !it.contains("(terminal)");
-        if let Some(latch) = status.stops.iter().find(is_pending) {
-            return Ok(Some(latch.clone()));
-        } else if status.nodes.iter().any(|it| it.held_reds.0 > 0) {
-            return Ok(Some("a node has received a RED".to_owned()));
-        } else if rules.epoch.issuance_frozen {
-            return Ok(Some("everything is frozen".to_owned()));
+        // A pending RED becomes a ground. In this order of the questions, one of them sees it.
+        let is_pending = has_pending_red(client).await?;
+        let (signer, rules) = client.signer().await?;
+        if rules.epoch.issuance_frozen {
+            return Ok(Some(OwnStop::Covers("everything is frozen".to_owned())));
         }
         let scopes = || rules.grounds.iter().flat_map(|it| &it.scopes);
         let mut missions = Vec::new();
@@ -47,8 +48,25 @@ impl Client {
             );
         }
         let covering = scopes().find(|it| covers(it, &signer.subject, &missions));
-        Ok(covering.map(|it| format!("{it} is frozen")))
+        let covering = covering.map(|it| OwnStop::Covers(format!("{it} is frozen")));
+        Ok(covering.or(is_pending.then_some(OwnStop::Pending)))
     }
+}
+
+async fn has_pending_red(client: &Client) -> Result<bool, Failure> {
+    // A node that is down must leave time for the later questions.
+    let hurried = client.with_deadline(client.deadline() / 2);
+    let until = Monotonic::now().plus(hurried.deadline());
+    while Monotonic::now() < until {
+        let status = status::of_nodes(&hurried).await?;
+        if status.nodes.iter().any(|it| it.unreachable.is_none()) {
+            let is_pending = |it: &String| it.starts_with("latch ") && !it.contains("(terminal)");
+            return Ok(status.stops.iter().any(is_pending)
+                || status.nodes.iter().any(|it| it.held_reds.0 > 0));
+        }
+        world::sleep(RETRY_PAUSE).await;
+    }
+    Err(Failure::new(ExitCode::Unavailable, "no node answers"))
 }
 
 fn covers(scope: &RedScope, subject: &ClientIdentityV1, missions: &[u64]) -> bool {

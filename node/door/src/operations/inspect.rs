@@ -8,6 +8,7 @@ use std::time::Duration;
 use redlatch_client::answer::Manifest;
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::receipt::LeafOf;
+use redlatch_client::red::OwnStop;
 use redlatch_client::{Failure, describe};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -37,7 +38,8 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest
         super::mission::own(&client)
     );
     let (state, next) = match (stop, mission) {
-        (Ok(Some(_)), _) => (State::Stopped, Next::stopped()),
+        (Ok(Some(OwnStop::Covers(_))), _) => (State::Stopped, Next::stopped()),
+        (Ok(Some(OwnStop::Pending)), _) => (State::Waiting, Next::pending()),
         (Err(_), _) => (
             State::Unavailable,
             Next::call(

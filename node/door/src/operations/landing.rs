@@ -52,7 +52,8 @@ pub(crate) struct Land {
     mission: Option<Mission>,
     /// Number of the mission's current step.
     step: Option<u16>,
-    /// Your name for this request. A repeat with it has the first outcome. Default: made from the commit and the arguments.
+    /// Your name for this request. A repeat with it has the first outcome. Without a key, a repeat tries a
+    /// refused landing again.
     key: Option<Key>,
 }
 
@@ -71,7 +72,7 @@ pub(crate) struct Landing {
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Record {
-    /// Without `key`. Unless the caller has chosen one, `commit` is an id.
+    /// `key` is removed. If the caller gave no key, `commit` is a full id.
     request: Land,
     /// The caller's name for the commit, which leads to a repaired commit too.
     name: Option<GitName>,
@@ -87,11 +88,11 @@ struct Record {
 /// Why a call looks at a landing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
-    Waits,
+    Wait,
     /// It tries a refused landing again.
-    Asks,
+    Land,
     /// It gets the first outcome.
-    AsksWithKey,
+    LandWithKey,
 }
 
 pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Landing>, Failure> {
@@ -108,7 +109,7 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         .clone()
         .filter(|it| !commit.starts_with(&it.0));
     let (key, purpose) = match request.key.take() {
-        Some(key) => (key, Purpose::AsksWithKey),
+        Some(key) => (key, Purpose::LandWithKey),
         None => {
             // The current branch decides the default of `ref`.
             let mut branch = None;
@@ -117,7 +118,7 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
                 branch = git.line(&["branch", "--show-current"]).ok();
             }
             let digest = Digest::of(json!([request, branch]).to_string().as_bytes());
-            (Key(digest.to_string()[..16].to_owned()), Purpose::Asks)
+            (Key(digest.to_string()[..16].to_owned()), Purpose::Land)
         }
     };
     let slot = store.slot(&key);
@@ -147,7 +148,7 @@ pub(super) async fn wait(door: &Arc<Door>, key: &Key) -> Result<Reply<Landing>, 
         door,
         &slot,
         slot.read()?.ok_or_else(unknown)?,
-        Purpose::Waits,
+        Purpose::Wait,
     )
     .await
 }
@@ -155,7 +156,8 @@ pub(super) async fn wait(door: &Arc<Door>, key: &Key) -> Result<Reply<Landing>, 
 /// Continues each landing whose intent may still count, and that has no task. Persons may approve it at any time.
 pub(crate) async fn resume(door: Arc<Door>) {
     let is_open = |it: &Record| {
-        it.landing.intent.is_some()
+        // A server can die before it has noted the intent.
+        (it.landing.intent.is_some() || it.end.is_none())
             && it.event_id.is_some()
             && world::now_unix_ms().saturating_sub(it.proposed_at_ms) < INTENT_LIFE_MS
             && it.end.as_ref().is_none_or(Reply::is_interrupted)
@@ -193,31 +195,31 @@ async fn follow(
         match (lock, stored) {
             (Some(lock), Some(stored)) => {
                 let record = match &stored.end {
-                    Some(end) if purpose == Purpose::Waits => return Ok(end.clone()),
+                    Some(end) if purpose == Purpose::Wait => return Ok(end.clone()),
                     Some(end) if end.is_interrupted() => stored,
                     Some(end) => match (intent_state(door, &stored).await?.as_str(), end.state) {
                         ("claimed" | "done", State::Done) => return Ok(end.clone()),
                         // Only the push has failed, and the decision still counts.
                         ("committed", State::Refused) => stored,
-                        _ if purpose == Purpose::AsksWithKey => return Ok(end.clone()),
+                        _ if purpose == Purpose::LandWithKey => return Ok(end.clone()),
                         _ => last.clone(),
                     },
                     None => stored,
                 };
                 start(door, slot, lock, record)?;
-                purpose = Purpose::Waits;
+                purpose = Purpose::Wait;
             }
             (Some(lock), None) => {
                 start(door, slot, lock, last.clone())?;
-                purpose = Purpose::Waits;
+                purpose = Purpose::Wait;
             }
             (None, Some(stored)) if stored.end.is_none() => {
-                (last, purpose) = (stored, Purpose::Waits)
+                (last, purpose) = (stored, Purpose::Wait)
             }
             // Another call reads the record, or is about to write it.
             (None, _) => {}
         }
-        if Monotonic::now() >= until && purpose == Purpose::Waits {
+        if Monotonic::now() >= until && purpose == Purpose::Wait {
             return Ok(last.waiting());
         }
         world::sleep(POLL_INTERVAL).await;
@@ -338,7 +340,7 @@ impl Record {
     }
 
     fn waiting(&self) -> Reply<Landing> {
-        let text = match self.waits_for_persons {
+        let text = match self.waits_for_persons && self.landing.intent.is_some() {
             true => {
                 "Persons decide, and have an hour. Tell your user. The landing goes on while you do other work."
             }
@@ -383,13 +385,19 @@ impl Record {
                     (State::Refused, Some(Refusal::Expired.code().to_owned()));
                 Next::say("Persons have not decided in time. Tell your user.")
             }
-            _ if reply.is_interrupted() => again(
-                "An outage has interrupted the landing. Repeat the call in a minute.",
-                Land {
-                    key: Some(landing.landing.clone()),
-                    ..asked.clone()
-                },
-            ),
+            _ if reply.is_interrupted() || failure.is_caused_by_outage() => {
+                if reply.state == State::Refused {
+                    reply.state = State::Unavailable;
+                }
+                let key = Some(landing.landing.clone());
+                again(
+                    "An outage has interrupted the landing. Repeat the call in a minute.",
+                    Land {
+                        key,
+                        ..asked.clone()
+                    },
+                )
+            }
             Some(Refusal::CheckMissing) => again(
                 "A check has failed, and check_log has more of its log. Repair it, commit, and land again.",
                 Land {
