@@ -276,7 +276,10 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
                 .ok()
                 .map(ToString::to_string)
                 .or(it.landing.intent.take());
-            it.end = Some(it.ended(landed.as_ref().err()));
+            it.end = Some(match &landed {
+                Ok(_) => it.landed(),
+                Err(failure) => it.failed(failure),
+            });
         });
         drop((lock, permit));
     });
@@ -350,23 +353,20 @@ impl Record {
         Reply::new(State::Waiting, self.landing.clone(), next)
     }
 
-    fn ended(&self, failure: Option<&Failure>) -> Reply<Landing> {
-        let (asked, landing) = (&self.request, self.landing.clone());
-        let Some(failure) = failure else {
-            let text = match asked.rebase {
-                true => "The commit has landed. `git pull --rebase` updates your branch.",
-                false => "The commit has landed.",
-            };
-            let of_mission = asked
-                .mission
-                .as_ref()
-                .map(|it| Next::call(text, "mission_next", json!({ "mission": it })));
-            return Reply::new(
-                State::Done,
-                landing,
-                of_mission.unwrap_or_else(|| Next::say(text)),
-            );
+    fn landed(&self) -> Reply<Landing> {
+        let text = match self.request.rebase {
+            true => "The commit has landed. `git pull --rebase` updates your branch.",
+            false => "The commit has landed.",
         };
+        let next = match &self.request.mission {
+            Some(mission) => Next::call(text, "mission_next", json!({ "mission": mission })),
+            None => Next::say(text),
+        };
+        Reply::new(State::Done, self.landing.clone(), next)
+    }
+
+    fn failed(&self, failure: &Failure) -> Reply<Landing> {
+        let (asked, landing) = (&self.request, self.landing.clone());
         let mut reply = Reply::from(failure.clone());
         // The agent may have made other commits since.
         let same = Land {
