@@ -248,12 +248,12 @@ impl Story {
             voters.eq(expected).then_some(())
         });
         for host in ["n1", "v1", "sentinel"] {
-            let peers =
-                self.machines[host].run("redlatch -o json doctor").json()["peers"].to_string();
-            assert!(
-                peers.contains("node/n4") && !peers.contains("node/n2"),
-                "{host}: {peers}"
-            );
+            // A follower has the proof of the removal a moment after the leader.
+            eventually(&format!("{host} calls n4 and not n2"), STEP_TIMEOUT, || {
+                let peers =
+                    self.machines[host].run("redlatch -o json doctor").json()["peers"].to_string();
+                (peers.contains("node/n4") && !peers.contains("node/n2")).then_some(())
+            });
         }
     }
 
