@@ -21,8 +21,13 @@ if [ ! -x "$programs/bin/gitea" ]; then
     conda "$programs" --no-deps "gitea=$gitea"
 fi
 
+tofu=1.11.5
+opentofu="$CARGO_TARGET_DIR/interop/opentofu-$tofu"
+if [ ! -x "$opentofu/bin/tofu" ]; then conda "$opentofu" "opentofu=$tofu"; fi
+
 of_pypi=(mcp==2.4.1 schemathesis==4.32.5 mypy==2.5.0 ruff==0.17.8)
-of_npm=(@modelcontextprotocol/sdk@1.32.3 typescript@7.1.2 @types/node@20.19.43 prettier@3.10.3)
+of_npm=(@modelcontextprotocol/sdk@1.32.3 typescript@7.1.2 @types/node@20.19.43 prettier@3.10.3
+    verdaccio@6.8.0 @modelcontextprotocol/server-filesystem@2026.8.31)
 export AGENT_CLIENTS="$CARGO_TARGET_DIR/interop/agents"
 if [ "$(cat "$AGENT_CLIENTS/installed" 2>/dev/null)" != "${of_pypi[*]} ${of_npm[*]}" ]; then
     rm -rf "$AGENT_CLIENTS"
@@ -43,7 +48,7 @@ fi
 
 # The same selection as in deploy/test.sh, so that nothing is compiled twice.
 cargo build --workspace --exclude redlatch-sim --bins --tests
-export PATH="$CARGO_TARGET_DIR/debug:$programs/bin:$PATH"
+export PATH="$CARGO_TARGET_DIR/debug:$programs/bin:$opentofu/bin:$PATH"
 passed=0 failed=0
 for test in tests/interop/*.sh; do
     if "$test"; then

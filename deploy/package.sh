@@ -116,8 +116,10 @@ begin() {
 }
 
 begin redlatch
-put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,relay.service,backup.service,backup.timer}
+put 644 usr/lib/systemd/system deploy/systemd/redlatch-{gate@.service,relay.service,effector.service,backup.service,backup.timer}
 grep "^u redlatch-relay " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/redlatch-relay.conf"
+grep "^u redlatch-effector " deploy/systemd/redlatch.sysusers | install -D -m 644 /dev/stdin "$root/usr/lib/sysusers.d/redlatch-effector.conf"
+put 644 usr/share/doc/redlatch/examples/actions deploy/actions/*
 put 644 usr/share/doc/redlatch/examples deploy/config/{client,gate}.toml deploy/config/{alerts.yml,grafana.json}
 "$binaries/redlatch" manual --out "$root/usr/share/man/man1" 2>/dev/null
 gzip -9n "$root"/usr/share/man/man1/*.1

@@ -5,6 +5,7 @@ mod backup;
 mod bad_input;
 mod ballots;
 mod bench;
+mod calls;
 mod certificates;
 mod chaos;
 mod checks;

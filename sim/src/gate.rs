@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_gate::effector::{carry_out, open_calls};
 use redlatch_gate::relay::relay;
 use redlatch_gate::rules::binding::{GateIdentity, Move};
 use redlatch_gate::state::{GateState, PusherId};
@@ -28,6 +29,7 @@ use redlatch_service::store::{SimDisk, SimStore, StoreError};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{IntentDigest, Refusal};
 
+use crate::effector::SimPrograms;
 use crate::forge::SimForge;
 use crate::history::AllowedPush;
 use crate::organism::{GATE, REPOSITORY};
@@ -43,6 +45,8 @@ const CLIENTS: u64 = 2;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Pause between two rounds of the service, in milliseconds.
 const ROUND_MS: u64 = 3_000;
+/// Longest pause between two rounds of an effector, in milliseconds.
+const EFFECTOR_ROUND_MS: u64 = 500;
 /// In every fifth round the service checks everything, even if no rollback is open.
 const FULL_ROUND_EVERY: u64 = 5;
 /// The longest time that git takes to move an allowed ref, in milliseconds.
@@ -69,7 +73,7 @@ impl GateHost {
     /// the nodes alone must stop it.
     fn actuator(&self) -> Option<&'static str> {
         let knows_actuator = self.stage.organism.seed.0.is_multiple_of(2);
-        knows_actuator.then_some(HOLD_LINE)
+        (knows_actuator || self.stage.history().gate.has_effectors).then_some(HOLD_LINE)
     }
 }
 
@@ -105,6 +109,17 @@ pub(crate) async fn run(host: GateHost, disk: SimDisk) -> Result<(), String> {
         disk,
         finished_landings: Mutex::default(),
     });
+    let has_effectors = running.stage().history().gate.has_effectors;
+    if has_effectors {
+        // A second effector, which has lost its disk at each start.
+        let second = Arc::clone(&running);
+        world::spawn(async move {
+            second
+                .run_effector(&SimDisk::new(), "second effector")
+                .await
+        });
+        running.run_effector(&running.disk, "effector").await;
+    }
     if running.stage().refs.are_on_a_forge() {
         // A second relay, which has lost its disk at each start.
         let second = Arc::clone(&running);
@@ -282,6 +297,29 @@ impl Running {
                 Err(error) => self
                     .stage()
                     .note(Who::Party(GATE), format_args!("{name}: {error}")),
+            }
+        }
+    }
+
+    /// Runs an effector until its host is killed.
+    async fn run_effector(&self, disk: &SimDisk, name: &str) {
+        let (programs, mut rng) = (SimPrograms(self.stage().clone()), self.rng(name));
+        loop {
+            world::sleep(Duration::from_millis(rng.below(EFFECTOR_ROUND_MS))).await;
+            let round = async {
+                let mut gate = self.gate()?;
+                gate.catch_up().await?;
+                let state = GateState::hold(|| disk.open(), gate.bounds().deadline).await?;
+                for intent in open_calls(&gate, &state).await?.due {
+                    // So both effectors try to claim.
+                    world::sleep(Duration::from_millis(EFFECTOR_ROUND_MS)).await;
+                    carry_out(&mut gate, &programs, &state, intent).await?;
+                }
+                Ok::<(), GateError>(())
+            };
+            if let Err(error) = round.await {
+                self.stage()
+                    .note(Who::Party(GATE), format_args!("{name}: {error}"));
             }
         }
     }

@@ -170,6 +170,10 @@ pub struct GateSeen {
     pub let_through: Vec<AllowedPush>,
     /// Refs that have moved, in order.
     pub moved: Vec<RefMove>,
+    /// Whether two effectors run in place of the hooks.
+    pub has_effectors: bool,
+    /// The calls that an effector has seen. A start of one counts as the move of a ref.
+    pub calls: BTreeSet<IntentDigest>,
 }
 
 /// The journal of one node after the run has settled.

@@ -22,6 +22,7 @@
 
 #![forbid(unsafe_code)]
 
+mod effector;
 pub mod facts;
 pub mod faults;
 pub mod forged_commands;

@@ -389,6 +389,7 @@ impl Organism {
             outcome: OutcomeKind::Done,
             observed_head: head,
             detail: Text::lossy("simulated"),
+            result_optional: None,
         };
         RawCommand::ReportOutcome(Envelope::seal(scope, &gate, &outcome))
     }

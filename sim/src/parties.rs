@@ -51,8 +51,9 @@ pub(crate) const HOLD_LINE: &str = "10.0.3.2:7701";
 /// The address of the gate's host. No process calls it.
 const GATE_ADDRESS: &str = "10.0.4.1:22";
 /// Resources on which the sentinel allows actions.
-const ALLOWED: [&str; 9] = [
+const ALLOWED: [&str; 10] = [
     "repo:refs/heads/",
+    "repo:calls/",
     "repo:channels/",
     "organism:constitution",
     "organism:grants",

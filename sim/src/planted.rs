@@ -134,6 +134,8 @@ planted! {
         "gate_under_stops" => "outcomes_are_true";
     Gate(Gate::FenceStays) "fence-stays": "a relay gives up a push and does not move the fence",
         "late_pushes" => "outcomes_are_true";
+    Gate(Gate::CallKeyShared) "call-key-shared": "two effectors claim a call with the same key",
+        "calls" => "outcomes_are_true";
 
     Journal(Journal::SubjectUnfenced) "subject-unfenced": "a RED on a subject stops nothing",
         "calm" => "nothing_positive_after_latch";

@@ -24,7 +24,10 @@ struct Mcp {
 
 impl Mcp {
     fn start(clone: &Checkout) -> Mcp {
-        let mut server = clone.command("agent", "mcp --wait 0");
+        Mcp::of(&mut clone.command("agent", "mcp --wait 0"))
+    }
+
+    fn of(server: &mut Command) -> Mcp {
         let mut child = server
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -383,4 +386,21 @@ fn rest_lands_once_for_a_key_and_streams_from_a_cursor_beside_slow_callers() {
     let mut late = String::new();
     never_written.read_to_string(&mut late).expect("an answer");
     assert!(late.starts_with("HTTP/1.1 408"), "{late}");
+}
+
+#[test]
+fn a_tool_answers_although_its_work_never_ends() {
+    let organism = Organism::start("hung");
+    let clone = Checkout::new(
+        organism.path("work/hung").into(),
+        organism.organism_folder(),
+    );
+    let git = organism.file(
+        "git",
+        "#!/bin/sh\nwhile [ -e \"$0\" ]; do /bin/sleep 1; done\n",
+    );
+    Answer::of(command(Path::new("chmod")).args(["+x", &git])).assert_exit(0, &[]);
+    let mut mcp = Mcp::of(clone.command("agent", "mcp").env("PATH", organism.path("")));
+    let reply = mcp.until("land", &json!({}), "has not ended in time");
+    assert_eq!(reply["state"], "unknown");
 }

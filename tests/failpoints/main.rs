@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   redlatch-failpoints FOLDER KIND [arguments of the process]     KIND: node, verifier, voter, sentinel, actuator
+//!   redlatch-failpoints FOLDER effector GATE-CONFIGURATION
 //!
 //!   test: creates FOLDER/verifier.open ─▶ the process reaches the step, creates FOLDER/verifier.open.reached, waits
 //!   test: kills or suspends the process ─▶ removes FOLDER/verifier.open ─▶ a process that still runs continues
@@ -33,17 +34,26 @@ use redlatch_service::{failpoint, shell};
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
     let (Some(folder), Some(kind)) = (arguments.next(), arguments.next()) else {
-        eprintln!("usage: redlatch-failpoints FOLDER node|verifier|voter|sentinel|actuator …");
+        eprintln!(
+            "usage: redlatch-failpoints FOLDER node|verifier|voter|sentinel|actuator|effector …"
+        );
         return ExitCode::from(2);
     };
     failpoint::observe(move |step| wait_while_armed(Path::new(&folder), step));
-    let arguments = std::iter::once(OsString::from("redlatch-failpoints")).chain(arguments);
+    let mut arguments = std::iter::once(OsString::from("redlatch-failpoints")).chain(arguments);
     let result = match kind.to_str() {
         Some("node") => shell::run::<node::Node>(arguments),
         Some("verifier") => shell::run::<verifier::Verifier>(arguments),
         Some("voter") => shell::run::<voter::Voter>(arguments),
         Some("sentinel") => shell::run::<sentinel::Sentinel>(arguments),
         Some("actuator") => shell::run::<actuator::Actuator>(arguments),
+        Some("effector") => {
+            let (config, runtime) = (
+                arguments.nth(1).unwrap_or_default(),
+                tokio::runtime::Runtime::new().expect("a runtime"),
+            );
+            runtime.block_on(redlatch_effector::serve(Path::new(&config)))
+        }
         _ => {
             eprintln!("no such process: {}", kind.display());
             return ExitCode::from(2);

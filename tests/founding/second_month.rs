@@ -10,6 +10,7 @@ pub(super) const HOSTS: [&str; 3] = ["n4", "v5", "build"];
 const FILES: &str = "--dataset drills.txt --rollback-plan back.txt";
 const WEB: &str = "/srv/git/web.git";
 const WEB_GATE: &str = "/etc/redlatch/gate-web";
+const EFFECTOR: &str = "/etc/redlatch/effector";
 
 /// Ends the agent's landings, also if the test fails.
 struct Stop<'a>(&'a AtomicBool);
@@ -56,6 +57,7 @@ impl Story {
         self.renew_and_revoke(page);
         self.require_check(page, &robin);
         self.assert_typed("docs/operate/second-month.md");
+        self.guard_a_call(page, &robin);
         self.recover(page);
         land_checked(&robin, "recovered");
     }
@@ -300,6 +302,52 @@ impl Story {
         );
         land_checked(robin, "checked");
         self.machines["build"].done("redlatch doctor");
+    }
+
+    /// The steps of docs/guides/calls.md. Anna reads the definition in the console.
+    fn guard_a_call(&self, page: &Page<'_>, robin: &Machine) {
+        let host = &self.machines["build"];
+        let enrol = format!("redlatch enrol effector deployer --folder {EFFECTOR}");
+        let seen = self.enrol_newcomer(
+            "build",
+            &enrol,
+            &host.settings().join("effector/deployer.enrol"),
+        );
+        let fingerprint = self.admit(
+            page,
+            ("deployer", "build"),
+            "--realm ops=build.example.com:7810 --for robin",
+            &seen,
+        );
+        let install = format!(
+            "redlatch install deployer.admission --folder {EFFECTOR} --data /var/lib/redlatch-effector"
+        );
+        self.answers("build", &install, &fingerprint);
+        let definition =
+            r#"[actions.greet]\nresource = "calls/greet"\ncommand = ["echo", "<hello>"]\n"#;
+        host.done(&format!(
+            "mkdir {EFFECTOR}/actions && printf '{definition}' >{EFFECTOR}/actions/greet.toml"
+        ));
+        let _effector = host.start(
+            &format!("redlatch --config {EFFECTOR}/gate.toml effect serve"),
+            "effector.log",
+        );
+        eventually("the effector answers", STEP_TIMEOUT, || {
+            robin
+                .run("redlatch effect actions")
+                .out
+                .contains("ops:calls/greet")
+                .then_some(())
+        });
+        let mut call = robin.start("redlatch effect call greet", "call.log");
+        self.anna_approves_if(page, "<hello>");
+        assert_eq!(
+            call.wait("the call ends").code(),
+            Some(0),
+            "{}",
+            call.output()
+        );
+        assert!(call.output().contains("| <hello>"), "{}", call.output());
     }
 
     fn renew_and_revoke(&self, page: &Page<'_>) {

@@ -33,9 +33,16 @@ cd project
 echo 'for it in *.test; do echo $it; sh $it || { echo "FAILED $it"; exit 1; }; done' >check.sh
 echo true >first.test
 git add . && git commit --quiet -m first
-redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' >../dev.log 2>&1 &
+cat >../actions.toml <<'END'
+[actions.count]
+resource = "calls/count"
+command = ["wc", "-l", "{text}"]
+inputs.text = { file = "text" }
+END
+redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' --actions ../actions.toml >../dev.log 2>&1 &
 await ../dev.log 'organism land'
 redlatch --dir ../organism attach claude
+until grep -q calls/count <<<"$(redlatch --dir ../organism effect actions)"; do kill -0 $!; done
 
 timeout 600 node ../client.mjs
 echo "agents: the TypeScript client has called every tool ($SECONDS s)"

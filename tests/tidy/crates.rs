@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 30] = [
+const EDGES: [(&str, &[&str]); 31] = [
     (
         "redlatch-fakes",
         &["types", "proto", "base", "journal", "kit"],
@@ -71,6 +71,12 @@ const EDGES: [(&str, &[&str]); 30] = [
             "types", "proto", "link", "journal", "model", "client", "terminal",
         ],
     ),
+    (
+        "redlatch-effector",
+        &[
+            "types", "proto", "link", "service", "gate", "client", "hooks", "terminal",
+        ],
+    ),
     ("redlatch-door", &["types", "link", "client", "terminal"]),
     (
         "redlatch-hooks",
@@ -99,8 +105,8 @@ const EDGES: [(&str, &[&str]); 30] = [
     (
         "redlatch",
         &[
-            "types", "link", "model", "client", "terminal", "console", "door", "hooks", "admin",
-            "lab",
+            "types", "link", "model", "client", "terminal", "console", "door", "effector", "hooks",
+            "admin", "lab",
         ],
     ),
 ];

@@ -98,7 +98,12 @@ fn data_folder<'a>(unit: &'a str, sample: &'a toml::Table) -> Option<&'a str> {
         .into_iter()
         .find_map(|it| it.strip_prefix(OWN_STATE));
     let mut keys = ["data", "state"].iter();
-    own.or_else(|| keys.find_map(|it| sample.get(*it)?.as_str()))
+    // The comment of a unit may name the option for `redlatch install`.
+    let installed = unit
+        .split_once("--data ")
+        .and_then(|(_, it)| it.split_whitespace().next());
+    own.or(installed)
+        .or_else(|| keys.find_map(|it| sample.get(*it)?.as_str()))
 }
 
 /// Finds what does not fit in one unit. `samples` contains the sample configurations by their
@@ -140,7 +145,11 @@ fn unit_mismatches(
     let config = words.iter().position(|it| *it == "--config");
     let config = config.and_then(|at| words.get(at + 1)?.strip_prefix("/etc/redlatch/"));
     // Each instance of a template, and each gate of a relay, has a folder of its own, and all use the same sample.
-    let config = config.map(|it| it.trim_start_matches("gate-%i/").to_owned());
+    let config = config.map(|it| {
+        it.trim_start_matches("gate-%i/")
+            .trim_start_matches("effector/")
+            .to_owned()
+    });
     let config = config.or(words.contains(&"relay").then(|| "gate.toml".to_owned()));
     let Some(sample) = config.as_ref().and_then(|it| samples.get(it)) else {
         let config = config.unwrap_or_else(|| "below /etc/redlatch".to_owned());

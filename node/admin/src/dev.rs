@@ -19,7 +19,7 @@ use redlatch_client::answer::{self, Running};
 use redlatch_link::build_id::build_id_of;
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
-use redlatch_link::file;
+use redlatch_link::file::{self, FileError};
 use redlatch_link::waiting::waiting_for;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::output::{self, Format};
@@ -27,6 +27,7 @@ use redlatch_terminal::{Common, Done, check_not_copied};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::found::configs::EFFECTOR_FILE;
 use crate::found::init;
 use crate::services::{binary, page};
 
@@ -44,6 +45,9 @@ pub struct DevArguments {
     shape: init::Shape,
     #[command(flatten)]
     project: project::Project,
+    /// Also run an effector with the definitions in this file or folder. Its realm is `ops`.
+    #[arg(long, value_name = "PATH")]
+    actions: Option<PathBuf>,
     /// How long the processes may take to become ready, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     ready_within: u64,
@@ -106,6 +110,16 @@ const RELAY: ProcessKind = ProcessKind {
     binary: "redlatch",
 };
 
+/// An effector. It starts after its admission.
+const EFFECTOR: ProcessKind = ProcessKind {
+    role: "effector",
+    place: "clients",
+    file: EFFECTOR_FILE,
+    binary: "redlatch",
+};
+/// The realm of the effector that `--actions` adds.
+const EFFECTOR_REALM: &str = "ops";
+
 /// A started process.
 pub struct Process {
     /// Its name, such as n1.
@@ -127,7 +141,7 @@ pub struct Process {
 
 impl Process {
     fn start(kind: &ProcessKind, name: &str, file: &Path, folder: &Path) -> Result<Self, Failure> {
-        let own = if kind.file == FORGE_FILE {
+        let own = if [FORGE_FILE, EFFECTOR_FILE].contains(&kind.file) {
             file.with_file_name("gate.toml")
         } else {
             file.to_owned()
@@ -216,9 +230,10 @@ fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<
     let mut command = Command::new(binary);
     // Start in the folder of the file, so that relative paths in it mean the same files everywhere.
     command.current_dir(file.parent().unwrap_or(folder));
-    match file.ends_with(FORGE_FILE) {
-        true => command.args(["--config", "gate.toml", "gate", "relay"]),
-        false => command.arg("--config").arg(&file),
+    match file.file_name().and_then(|it| it.to_str()) {
+        Some(FORGE_FILE) => command.args(["--config", "gate.toml", "gate", "relay"]),
+        Some(EFFECTOR_FILE) => command.args(["--config", "gate.toml", "effect", "serve"]),
+        _ => command.arg("--config").arg(&file),
     };
     Child::start(name, command, folder)
 }
@@ -226,6 +241,11 @@ fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<
 /// Runs `redlatch dev`.
 pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let folder = &arguments.folder;
+    let actions = arguments
+        .actions
+        .as_deref()
+        .map(|it| it.canonicalize().map_err(FileError::io("read", it)))
+        .transpose()?;
     if init::is_empty(folder)? {
         arguments.project.make(folder, &arguments.shape)?;
         output::note(&format!("created a new organism in {}", folder.display()));
@@ -250,7 +270,10 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         supervise_until_ready(&mut processes, folder, operator, ready).await?;
         check_builds(operator, &binary).await?;
         arguments.project.connect(folder).await?;
-        processes.extend(start_kinds(folder, &[RELAY])?);
+        if let Some(actions) = &actions {
+            add_effector(folder, actions).await?;
+        }
+        processes.extend(start_kinds(folder, &[RELAY, EFFECTOR])?);
         print_running(folder, &processes, common.output).map(|_| true)
     };
     let is_running = tokio::select! {
@@ -266,6 +289,60 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     stop(&mut processes).await;
     output::note("stopped");
     is_running.map(|_| u8::from(all_ended))
+}
+
+/// Runs a command of the tool on the organism. Returns its errors if it fails.
+async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<(), Failure> {
+    let mut tool = Command::new(binary(EFFECTOR.binary)?);
+    tool.env_remove(config::ENV_FILE)
+        .arg("--dir")
+        .arg(folder)
+        .args(arguments)
+        .kill_on_drop(true);
+    let errors = match tool.output().await {
+        Ok(output) if output.status.success() => return Ok(()),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::new(
+        ExitCode::Error,
+        format!("redlatch {} has failed: {errors}", arguments.join(" ")),
+    ))
+}
+
+/// Admits the effector of `--actions`, unless an earlier start has done so, and links its definitions.
+async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
+    let (name, own) = (
+        EFFECTOR.role,
+        folder.join(EFFECTOR.place).join(EFFECTOR.role),
+    );
+    if !own.join(EFFECTOR_FILE).exists() {
+        let realm = format!("{EFFECTOR_REALM}={}", init::configs::listen()?.clients);
+        run_tool(
+            folder,
+            &[
+                "admit", name, "--new", name, "--realm", &realm, "--for", "agent",
+            ],
+        )
+        .await?;
+    }
+    let (link, credentials) = (own.join("actions"), own.join("credentials"));
+    if link.canonicalize().ok().as_deref() != Some(actions) {
+        if link.is_symlink() {
+            std::fs::remove_file(&link).map_err(FileError::io("replace", &link))?;
+        }
+        std::os::unix::fs::symlink(actions, &link).map_err(FileError::io("create", &link))?;
+    }
+    file::create_private_folder(&credentials)?;
+    output::note(&format!(
+        "the effector reads its credentials in {}",
+        credentials.display()
+    ));
+    // The effector starts anyway, because it reads its files again at each use.
+    if let Err(failure) = run_tool(folder, &["effect", "serve", "--check"]).await {
+        output::note(&format!("WARNING: {}", failure.text));
+    }
+    Ok(())
 }
 
 /// Locks the folder, so that a second `redlatch dev` cannot start the same processes again.

@@ -8,7 +8,7 @@ use redlatch_client::answer::{Advice, Approved, Declined};
 use redlatch_client::approve;
 use redlatch_client::approve::decline::{self, what_follows};
 use redlatch_client::approve::person::Question;
-use redlatch_client::{Client, Failure, authenticator};
+use redlatch_client::{Client, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_terminal::{Common, Done, screen};
 use redlatch_types::records::{OwnerChallengeV1, SovereignActionIntentV1, Text};
@@ -82,6 +82,7 @@ pub(crate) async fn approve(arguments: &Approve, common: &Common) -> Done {
         event_id: arguments.event_id,
     };
     let client = client_of_person(arguments.yes, common)?;
+    show_call(&client, arguments.intent).await?;
     let approved = client.approve(&request, confirm("approve", arguments.yes));
     common.print(&approved.await?, approved_text)
 }
@@ -95,6 +96,26 @@ pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
     let client = client_of_person(arguments.yes, common)?;
     let declined = client.decline(&request, confirm("decline", arguments.yes));
     common.print(&declined.await?, declined_text)
+}
+
+/// Shows what belongs to a guarded call.  Does nothing for another intent.
+async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure> {
+    let intent = approve::fetch_intent(&client.for_call().await?, intent).await?;
+    let Some(payload) = intent.payload.call() else {
+        return Ok(());
+    };
+    match client.call_preview(payload).await {
+        Ok(texts) => {
+            for (title, text) in texts {
+                note(&format!("{title}:\n{}", crate::effect::framed(&text)));
+            }
+        }
+        Err(failure) => note(&format!(
+            "WARNING: cannot show what this call does: {}",
+            escape::value(&failure.text)
+        )),
+    }
+    Ok(())
 }
 
 /// The client of a person who confirms in the terminal, unless `yes` is set.

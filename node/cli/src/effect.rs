@@ -1,14 +1,54 @@
 //! `redlatch effect`.
 
-use clap::Subcommand;
-use redlatch_client::answer::{Claimed, Reported};
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use redlatch_client::answer::{Actions, Called, Claimed, Reported};
+use redlatch_client::call::Call;
+use redlatch_client::client::time_limit;
 use redlatch_client::effect::Report;
+use redlatch_client::{Client, Failure, Reporter, escape};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::OutcomeKind;
-use redlatch_types::{Digest, IntentDigest};
+use redlatch_types::{Digest, EventId, IntentDigest, Name};
 
 #[derive(Subcommand)]
 pub(crate) enum EffectCommand {
+    /// List the actions that effectors offer you.
+    Actions,
+    /// Ask an effector for an action, wait for the decision, and print the output.
+    Call {
+        /// Name of the action.
+        action: String,
+        /// An argument; may be repeated. The journal keeps it for ever, so it must contain no secret.
+        #[arg(long = "arg", value_name = "NAME=VALUE", value_parser = named::<String>)]
+        arguments: Vec<(String, String)>,
+        /// An input file; may be repeated.
+        #[arg(long = "input", value_name = "NAME=FILE", value_parser = named::<PathBuf>)]
+        inputs: Vec<(String, PathBuf)>,
+        /// Realm of the effector. Default: the only one that has the action.
+        #[arg(long, value_name = "NAME")]
+        realm: Option<Name>,
+        #[command(flatten)]
+        patience: Patience,
+        /// Event id of an earlier attempt: continue with its call.
+        #[arg(long, value_name = "HEX")]
+        event_id: Option<EventId>,
+    },
+    /// Wait for the end of a call, and print its output.
+    Wait {
+        /// Digest of the intent.
+        intent: IntentDigest,
+        #[command(flatten)]
+        patience: Patience,
+    },
+    /// Run an effector, as a service. `--config` names its gate.toml.
+    #[cfg(feature = "host")]
+    Serve {
+        /// Only check the definitions, their credentials, and the tools of their MCP servers.
+        #[arg(long)]
+        check: bool,
+    },
     /// Claim a committed effect. Carry it out only after exit code 0, and then at once.
     Claim {
         /// Digest of the intent.
@@ -38,16 +78,60 @@ pub(crate) enum EffectCommand {
     },
 }
 
+#[derive(Args)]
+pub(crate) struct Patience {
+    /// How long to wait, in seconds. The call goes on after that.
+    #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
+    wait: u64,
+}
+
+fn named<T: From<String>>(text: &str) -> Result<(String, T), &'static str> {
+    let (name, value) = text
+        .split_once('=')
+        .ok_or("write a name, then =, then the value")?;
+    Ok((name.to_owned(), value.to_owned().into()))
+}
+
 pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
-    let client = common.client("gate")?;
+    let gate = || common.client("gate");
     match command {
+        EffectCommand::Actions => common.print(&caller(common)?.actions().await?, actions_text),
+        EffectCommand::Call {
+            action,
+            arguments,
+            inputs,
+            realm,
+            patience,
+            event_id,
+        } => {
+            let call = Call {
+                action,
+                realm,
+                arguments,
+                inputs,
+                event_id,
+                is_event_id_generated: false,
+            };
+            common.print_result(
+                caller(common)?.call(&call, time_limit(patience.wait)).await,
+                called_text,
+            )
+        }
+        EffectCommand::Wait { intent, patience } => common.print_result(
+            caller(common)?
+                .await_call(intent, time_limit(patience.wait))
+                .await,
+            called_text,
+        ),
+        #[cfg(feature = "host")]
+        EffectCommand::Serve { check } => serve(check, common).await,
         EffectCommand::Claim { intent, once: true } => {
-            common.print(&client.claim_effect_once(intent).await?, claimed_text)
+            common.print(&gate()?.claim_effect_once(intent).await?, claimed_text)
         }
         EffectCommand::Claim {
             intent,
             once: false,
-        } => common.print(&client.claim_effect(intent).await?, claimed_text),
+        } => common.print(&gate()?.claim_effect(intent).await?, claimed_text),
         EffectCommand::Report {
             intent,
             outcome,
@@ -64,9 +148,79 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
                 rollback,
                 effect_key,
             };
-            common.print(&client.report_effect(&request).await?, reported_text)
+            common.print(&gate()?.report_effect(&request).await?, reported_text)
         }
     }
+}
+
+/// An agent's client. The command that it suggests to persons runs in another shell, so it repeats `--dir`.
+fn caller(common: &Common) -> Result<Client, Failure> {
+    let options = common.clone();
+    let reporter = Reporter::new(move |it| {
+        output::note(&options.repeat_dir_in(&it.to_string(), &["approve"]))
+    });
+    Ok(common.client("agent")?.with_reporter(reporter))
+}
+
+#[cfg(feature = "host")]
+async fn serve(check: bool, common: &Common) -> Done {
+    let config = redlatch_hooks::gate_config(common, "effector")?;
+    if !check {
+        redlatch_effector::serve(&config).await?;
+        return Ok(0);
+    }
+    let checked = redlatch_effector::check(&config).await?;
+    common.print(&redlatch_client::answer::CheckedActions { checked }, |it| {
+        format!("ok: {} actions\n", it.checked.len())
+    })
+}
+
+fn actions_text(answer: &Actions) -> String {
+    let mut blocks = Vec::new();
+    for it in &answer.actions {
+        let mut lines = vec![
+            ("action", it.action.clone()),
+            ("about", it.about.clone()),
+            ("resource", it.resource.clone()),
+        ];
+        lines.extend(
+            it.arguments
+                .iter()
+                .map(|(name, text)| ("--arg", format!("{name}: {text}"))),
+        );
+        lines.extend(
+            it.inputs
+                .iter()
+                .map(|(name, text)| ("--input", format!("{name}: {text}"))),
+        );
+        blocks.push(output::lines(&lines));
+    }
+    blocks.extend(
+        answer
+            .unanswered
+            .values()
+            .map(|it| output::lines(&[("no answer", it.clone())])),
+    );
+    match blocks.is_empty() {
+        true => "no effector offers you an action\n".to_owned(),
+        false => blocks.join("\n"),
+    }
+}
+
+/// A program's output in a frame. No character in it can control the terminal.
+pub(crate) fn framed(text: &str) -> String {
+    text.lines()
+        .map(|it| format!("  | {}\n", escape::line(it)))
+        .collect()
+}
+
+fn called_text(answer: &Called) -> String {
+    framed(answer.output.as_deref().unwrap_or_default())
+        + &output::lines(&[
+            ("intent", answer.intent.clone()),
+            ("state", answer.state.clone()),
+            ("detail", answer.detail.clone()),
+        ])
 }
 
 fn claimed_text(answer: &Claimed) -> String {

@@ -75,7 +75,7 @@ enum Command {
     /// Install the configuration of this host's party from a signed bundle, or from the file of its admission.
     Install(found::install::Install),
     /// Run all processes of a development organism until Ctrl-C.
-    Dev(dev::DevArguments),
+    Dev(Box<dev::DevArguments>),
     /// Say what is wrong on this host, and what to do about it (exit code 1 if anything is wrong).
     Doctor(doctor::Doctor),
     /// Issue certificates offline, and install them on their hosts.
@@ -152,7 +152,7 @@ enum Command {
     /// Rebuild the store of this host's node from a backup, in a new history of the journal.
     #[cfg(feature = "host")]
     Restore(restore::Restore),
-    /// Claim an external effect and report its outcome, as an enrolled effector.
+    /// Ask an effector for a guarded call, or run an effector.
     Effect {
         #[command(subcommand)]
         command: effect::EffectCommand,

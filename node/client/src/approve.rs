@@ -82,6 +82,7 @@ async fn approve(
     let decider = Decider::new(client).await?;
     let intent = fetch_intent(client, request.intent).await?;
     check_approvable(client, request.intent, &intent).await?;
+
     let content = Content::of("approve").text("intent", request.intent);
     let question = decider
         .question(request.intent, request.event_id, content)

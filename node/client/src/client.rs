@@ -447,7 +447,13 @@ impl Client {
         self.link("actuator", Role::Actuator, name, &self.config.actuator)
     }
 
-    fn link(&self, key: &str, role: Role, name: &str, address: &str) -> Result<Link, Failure> {
+    pub(crate) fn link(
+        &self,
+        key: &str,
+        role: Role,
+        name: &str,
+        address: &str,
+    ) -> Result<Link, Failure> {
         if address.is_empty() {
             let text = format!("`{key}` is not set in the configuration");
             return Err(Failure::new(ExitCode::Usage, text)

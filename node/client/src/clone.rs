@@ -1,7 +1,6 @@
 //! Finds the gated repository and its branch from the clone in which a command runs.
 
 use redlatch_types::Name;
-use redlatch_types::records::ORGANISM_REALM;
 
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, usage};
@@ -61,12 +60,7 @@ impl Remote {
         name: Option<&Name>,
         address: &str,
     ) -> Result<Name, Failure> {
-        let scopes = signer
-            .subject
-            .scopes
-            .iter()
-            .filter(|it| it.as_str() != ORGANISM_REALM);
-        let scopes: Vec<Name> = scopes.cloned().collect();
+        let scopes = in_force.repositories_among(&signer.subject.scopes);
         match (name, &scopes[..]) {
             (Some(name), _) | (None, [name]) => Ok(name.clone()),
             (None, []) => Err(signer.no_repository()),

@@ -1,7 +1,8 @@
 //! Describes events: fields for programs, and one line for people.
 
+use redlatch_types::Canonical;
 use redlatch_types::event::{Event, Ground};
-use redlatch_types::records::RedScope;
+use redlatch_types::records::{CallV1, EffectOutcomeV1, RedScope};
 use redlatch_types::time::rfc3339;
 use serde_json::Value;
 
@@ -43,6 +44,7 @@ pub fn event_view(event: &Event) -> EventView {
                 r#ref: land.map(|land| land.resource.reference.to_string()),
                 old: swap.map(|(old, _)| hex::encode(&old.0)),
                 new: swap.map(|(_, new)| hex::encode(&new.0)),
+                call: intent.payload.call().map(|it| call_text(&it.call)),
                 event_id: origin.event_id.to_string(),
                 expires_at: rfc3339(intent.expires_at),
             }
@@ -66,6 +68,23 @@ pub fn event_view(event: &Event) -> EventView {
         },
         other => end(other),
     }
+}
+
+fn call_text(call: &CallV1) -> String {
+    let arguments = call
+        .arguments
+        .iter()
+        .map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
+    let inputs = call
+        .inputs
+        .iter()
+        .map(|it| format!(" {}@{}", it.name, it.digest));
+    format!(
+        "{}@{}{}",
+        call.action,
+        call.definition_digest,
+        String::from_iter(arguments.chain(inputs))
+    )
 }
 
 /// Events that end an action.
@@ -135,11 +154,21 @@ fn repository_or_effect(event: &Event) -> EventView {
             marker: marker.0.into(),
             effect_key: key.to_string(),
         },
-        Event::EffectReported(id, outcome, head, _) => EventView::EffectReported {
-            transaction: id.to_string(),
-            outcome: outcome.to_string(),
-            head: hex::encode(&head.0),
-        },
+        Event::EffectReported(id, outcome, head, signed) => {
+            let record = EffectOutcomeV1::from_canonical(&signed.body.0).ok();
+            let result = record.as_ref().and_then(|it| it.result_optional.as_ref());
+            EventView::EffectReported {
+                transaction: id.to_string(),
+                outcome: outcome.to_string(),
+                head: hex::encode(&head.0),
+                detail: record
+                    .as_ref()
+                    .map(|it| it.detail.to_string())
+                    .unwrap_or_default(),
+                exit_code: result.and_then(|it| it.exit_code_optional?.try_into().ok()),
+                output_digest: result.map(|it| it.output_digest.to_string()),
+            }
+        }
         Event::EffectWithheld(id, marker) => EventView::EffectWithheld {
             transaction: id.to_string(),
             marker: marker.0.into(),

@@ -439,6 +439,7 @@ impl ReportTarget {
             outcome,
             observed_head: self.observed(outcome, head)?,
             detail: Text::lossy(detail),
+            result_optional: None,
         })
     }
 

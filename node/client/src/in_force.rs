@@ -10,8 +10,8 @@ use redlatch_proto::v1;
 use redlatch_types::event::Ground;
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    ConstitutionV1, GenesisV1, HumanKeyV1, Ingress, RepositoryV1, RosterV1, SafetyKernelV1,
-    SafetyState,
+    ConstitutionV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1, RosterV1,
+    SafetyKernelV1, SafetyState,
 };
 use redlatch_types::{
     Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId,
@@ -141,7 +141,10 @@ impl InForce {
         payload: &ActionPayload,
         now: u64,
     ) -> Option<&AutonomyGrantV1> {
-        if payload.needs_persons() || self.constitution.gets_other_checks_by(payload) {
+        if payload.needs_persons()
+            || self.constitution.reserves(payload)
+            || self.constitution.gets_other_checks_by(payload)
+        {
             return None;
         }
         let (mode, clauses) = (self.epoch.active_mode, &self.constitution.policy_clauses);
@@ -155,8 +158,8 @@ impl InForce {
             .find(|(grant, _)| self.allows_more(grant, now));
         // A used or expired grant must not keep persons from deciding. If they do not decide the action, name the grant
         // anyway: the journal's refusal then says what is wrong with it.
-        let by_persons =
-            action.clone().without_grant(payload.class()).variant == AuthorityVariant::Human;
+        let by_persons = payload.call().is_some()
+            || action.clone().without_grant(payload.class()).variant == AuthorityVariant::Human;
         let named = usable.or_else(|| reaching.next().filter(|_| !by_persons));
         named.map(|(grant, _)| grant)
     }
@@ -206,13 +209,31 @@ impl InForce {
             && scopes.any(|scope| resource.covered_by(scope))
     }
 
-    /// The realms that have a gate, ascending.
+    /// `host:port` of the realm's effector. `None` for a repository.
+    pub fn effector_address(&self, realm: &Name) -> Option<&str> {
+        self.repositories
+            .iter()
+            .find(|it| it.name == *realm)?
+            .effector_address()
+    }
+
+    /// The repositories among these realms: all except the organism, and the realms of effectors.
+    pub fn repositories_among<'a>(&self, realms: impl IntoIterator<Item = &'a Name>) -> Vec<Name> {
+        let is_repository =
+            |it: &&Name| it.as_str() != ORGANISM_REALM && self.effector_address(it).is_none();
+        realms.into_iter().filter(is_repository).cloned().collect()
+    }
+
+    /// The repositories that have a gate, ascending.
     pub(crate) fn gated_repositories(&self) -> Vec<&Name> {
         let gates = self
             .subjects
             .iter()
             .filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
-        Vec::from_iter(BTreeSet::from_iter(gates.flat_map(|it| &it.scopes)))
+        let realms = gates
+            .flat_map(|it| &it.scopes)
+            .filter(|it| self.effector_address(it).is_none());
+        Vec::from_iter(BTreeSet::from_iter(realms))
     }
 
     /// The gated repository with this name, or the only one if the name is empty.

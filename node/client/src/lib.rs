@@ -20,6 +20,7 @@ pub mod answer;
 pub mod approve;
 pub mod attest;
 pub mod authenticator;
+pub mod call;
 pub mod checks;
 pub mod client;
 mod clone;

@@ -41,6 +41,7 @@ use redlatch_types::{
 use crate::answer::Proposed;
 use crate::approve::fetch_intent;
 use crate::client::Client;
+use crate::client::Signer;
 use crate::client::request::{Content, Request};
 use crate::failure::{Failure, refused, unexpected_answer, usage};
 use crate::follow_up::{Answered, FollowUp};
@@ -161,22 +162,8 @@ pub async fn propose_once(
     payload: ActionPayload,
 ) -> Result<IntentDigest, Failure> {
     let (signer, in_force) = client.signer().await?;
-    let live = client
-        .ask(async |left| client.nodes.intents(left).await)
-        .await?
-        .intents;
-    let is_similar = |it: &&v1::LiveIntent| {
-        it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word()
-    };
-    let digests = live
-        .iter()
-        .filter(is_similar)
-        .filter_map(|it| it.intent_digest[..].try_into().ok());
-    for digest in digests.map(|it| IntentDigest(Digest(it))) {
-        let intent = fetch_intent(client, digest).await?;
-        if intent.payload == payload && intent.autonomy_epoch == in_force.epoch.autonomy_epoch {
-            return Ok(digest);
-        }
+    if let Some((digest, _)) = waiting_intent(client, (&signer, &in_force), &payload).await? {
+        return Ok(digest);
     }
     for text in deciders::notes(&in_force, &payload) {
         client.reporter().notice(text);
@@ -191,6 +178,38 @@ pub async fn propose_once(
         Accepted::Frozen(digest) => Ok(digest),
         other => Err(unexpected_answer(&other)),
     }
+}
+
+/// The subject's intent for the same action, with its event id, if it is not over.
+pub(crate) async fn waiting_intent(
+    client: &Client,
+    (signer, in_force): (&Signer, &InForce),
+    payload: &ActionPayload,
+) -> Result<Option<(IntentDigest, EventId)>, Failure> {
+    let live = client
+        .ask(async |left| client.nodes.intents(left).await)
+        .await?
+        .intents;
+    let is_similar = |it: &&v1::LiveIntent| {
+        it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word()
+    };
+    for listed in live.iter().filter(is_similar) {
+        let Ok(digest) = listed.intent_digest[..]
+            .try_into()
+            .map(|it| IntentDigest(Digest(it)))
+        else {
+            continue;
+        };
+        let intent = fetch_intent(client, digest).await?;
+        // A claimed call outlives a change of the organism.
+        let is_running = payload.call().is_some() && listed.stage == "committed";
+        if intent.payload == *payload
+            && (is_running || intent.autonomy_epoch == in_force.epoch.autonomy_epoch)
+        {
+            return Ok(Some((digest, intent.idempotency_key)));
+        }
+    }
+    Ok(None)
 }
 
 /// Waits until a proposed change is in force.

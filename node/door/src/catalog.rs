@@ -7,7 +7,6 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_client::client::random;
 use redlatch_client::red::OwnStop;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_link::world;
@@ -19,9 +18,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::context::Door;
-use crate::operations::{self, inspect, landing, mission};
+use crate::operations::{self, call, inspect, landing, mission};
 use crate::reply::{Arguments, Next, Reply, State};
-use crate::words::usage;
+use crate::words::{Key, usage};
 
 /// Every call has an answer after this time. Hosts end calls after 60 seconds, some after 30.
 const ANSWER_TIME: Duration = Duration::from_secs(24);
@@ -46,6 +45,8 @@ pub(crate) enum Effect {
     Records,
     /// It proposes an action that cannot be undone. Others decide it.
     Proposes,
+    /// It proposes a call of an effector. Others decide it.
+    Calls,
 }
 
 impl Effect {
@@ -55,12 +56,13 @@ impl Effect {
             Effect::Continues => "continues",
             Effect::Records => "records",
             Effect::Proposes => "proposes",
+            Effect::Calls => "calls",
         }
     }
 
     /// Whether the operation has the argument `key`.
     pub(crate) fn has_key(self) -> bool {
-        matches!(self, Effect::Records | Effect::Proposes)
+        matches!(self, Effect::Records | Effect::Proposes | Effect::Calls)
     }
 }
 
@@ -78,8 +80,8 @@ pub(crate) struct Operation {
     start: Box<Start>,
 }
 
-pub(crate) static CATALOG: LazyLock<[Operation; 10]> = LazyLock::new(|| {
-    use Effect::{Continues, Proposes, Reads, Records};
+pub(crate) static CATALOG: LazyLock<[Operation; 12]> = LazyLock::new(|| {
+    use Effect::{Calls, Continues, Proposes, Reads, Records};
     [
         Operation::new(
             "status",
@@ -94,10 +96,22 @@ pub(crate) static CATALOG: LazyLock<[Operation; 10]> = LazyLock::new(|| {
             "Lands a commit on a protected branch, in place of git push. Checks run, and verifiers or persons decide.",
         ),
         Operation::new(
+            "actions",
+            Reads,
+            call::actions,
+            "Lists the guarded actions, such as a deployment or a publication, with their arguments.",
+        ),
+        Operation::new(
+            "call",
+            Calls,
+            call::call,
+            "Asks for a guarded action. Persons or verifiers decide, an effector runs it with its credentials, and you get the output.",
+        ),
+        Operation::new(
             "wait",
             Continues,
             operations::wait,
-            "Waits for a landing, or until it is your turn in a mission. Call it again while the state is waiting.",
+            "Waits for a landing or a call, or until it is your turn in a mission. Call it again while the state is waiting.",
         ),
         Operation::new(
             "withdraw",
@@ -219,13 +233,15 @@ impl Operation {
         door: &Arc<Door>,
         mut arguments: Arguments,
     ) -> Result<Reply<Value>, Failure> {
-        if self.effect == Effect::Records && arguments.get("key").is_none_or(Value::is_null) {
-            arguments.insert("key".to_owned(), random().to_string()[..32].into());
+        if matches!(self.effect, Effect::Records | Effect::Calls)
+            && arguments.get("key").is_none_or(Value::is_null)
+        {
+            arguments.insert("key".to_owned(), Key::generate().0.into());
         }
         arguments.values_mut().for_each(as_integer_if_whole);
         let running = (self.start)(Arc::clone(door), arguments.clone())?;
         if self.effect != Effect::Continues {
-            let object = ["mission", "ref"]
+            let object = ["mission", "ref", "action"]
                 .iter()
                 .find_map(|it| arguments.get(*it)?.as_str());
             door.activity.send_replace(
@@ -237,7 +253,7 @@ impl Operation {
         let task = world::spawn(self.run(Arc::clone(door), running));
         let mut reply = match world::timeout(ANSWER_TIME, task).await {
             Ok(Ok(reply)) => reply,
-            _ => Failure::new(ExitCode::Indeterminate, "the call has not ended in time").into(),
+            _ => Failure::new(ExitCode::Indeterminate, "the request has not ended in time").into(),
         };
         if reply.is_interrupted() && reply.next.tool.is_none() {
             reply.next = match self.effect {
@@ -246,7 +262,10 @@ impl Operation {
                     "Repeat the call in a minute, with the id of the same commit as `commit`.",
                 ),
                 _ => Next::call(
-                    "Repeat the call in a minute. A repeat has no second effect.",
+                    &format!(
+                        "Use `{}` again in a minute, with these arguments. That has no second effect.",
+                        self.name
+                    ),
                     self.name,
                     arguments.into(),
                 ),

@@ -114,9 +114,8 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
         .unwrap_or_default();
     let is_protected = |branch: &String| {
         let reference = git::full_ref(if branch == "HEAD" { &current } else { branch });
-        signer
-            .subject
-            .scopes
+        rules
+            .repositories_among(&signer.subject.scopes)
             .iter()
             .any(|it| rules.constitution.protection_of(it).covers(&reference))
     };

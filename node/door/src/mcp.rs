@@ -118,8 +118,8 @@ struct Tools(Arc<Door>);
 fn tool(operation: &Operation) -> Tool {
     let hints = ToolAnnotations::new()
         .read_only(operation.effect == Effect::Reads)
-        .destructive(operation.effect == Effect::Proposes)
-        .idempotent(operation.effect != Effect::Records);
+        .destructive(matches!(operation.effect, Effect::Proposes | Effect::Calls))
+        .idempotent(!matches!(operation.effect, Effect::Records | Effect::Calls));
     Tool::new(operation.name, operation.about, operation.input.clone())
         .with_raw_output_schema(Arc::new(operation.output.clone()))
         .with_annotations(hints)

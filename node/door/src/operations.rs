@@ -1,5 +1,6 @@
 //! What the operations of the catalog do.
 
+pub(crate) mod call;
 pub(crate) mod inspect;
 pub(crate) mod landing;
 pub(crate) mod mission;
@@ -8,12 +9,14 @@ mod store;
 use std::sync::Arc;
 
 use redlatch_client::Failure;
+use redlatch_client::answer::Called;
+use redlatch_link::world::Monotonic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Door;
 use crate::reply::Reply;
-use crate::words::{Key, Mission, usage};
+use crate::words::{Id, Key, Mission, parse, usage};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -22,6 +25,8 @@ pub(crate) struct Wait {
     landing: Option<Key>,
     /// The mission, such as m7.
     mission: Option<Mission>,
+    /// The intent of a call.
+    call: Option<Id>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -29,14 +34,22 @@ pub(crate) struct Wait {
 pub(crate) enum Awaited {
     Landing(landing::Landing),
     Mission(Box<mission::Position>),
+    Call(Called),
 }
 
 pub(crate) async fn wait(door: Arc<Door>, wait: Wait) -> Result<Reply<Awaited>, Failure> {
-    match (wait.landing, wait.mission) {
-        (Some(key), None) => Ok(landing::wait(&door, &key).await?.map(Awaited::Landing)),
-        (None, Some(name)) => Ok(mission::wait(&door, &name)
+    match (wait.landing, wait.mission, wait.call) {
+        (None, None, Some(intent)) => {
+            Ok(
+                call::wait(&door, parse("call", &intent.0)?, Monotonic::now())
+                    .await
+                    .map(Awaited::Call),
+            )
+        }
+        (Some(key), None, None) => Ok(landing::wait(&door, &key).await?.map(Awaited::Landing)),
+        (None, Some(name), None) => Ok(mission::wait(&door, &name)
             .await?
             .map(|it| Awaited::Mission(Box::new(it)))),
-        _ => Err(usage("name either `landing` or `mission`")),
+        _ => Err(usage("name one of `landing`, `mission` and `call`")),
     }
 }

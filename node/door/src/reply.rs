@@ -133,20 +133,20 @@ impl<D> From<Failure> for Reply<D> {
             code: Some(Failed::from(&failure).error.code),
             next: Next::say("Remove the cause that untrusted_text names."),
             untrusted_data: None,
-            untrusted_text: Some(shortened(&text)),
+            untrusted_text: Some(shortened(&text, TEXT_CHARS_MAX)),
         }
     }
 }
 
 /// Keeps the first line, which has the cause, and the end, where a log says what has failed.
-fn shortened(text: &str) -> String {
+pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
     let chars: Vec<char> = text.chars().collect();
-    if chars.len() <= TEXT_CHARS_MAX {
+    if chars.len() <= chars_max {
         return text.to_owned();
     }
     let (start, end) = (
-        &chars[..TEXT_CHARS_MAX / 4],
-        &chars[chars.len() - TEXT_CHARS_MAX * 3 / 4..],
+        &chars[..chars_max / 4],
+        &chars[chars.len() - chars_max * 3 / 4..],
     );
     format!(
         "{}\n…\n{}",

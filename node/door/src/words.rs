@@ -4,10 +4,14 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::str::FromStr;
 
+use redlatch_client::client::random;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::{Digest, EventId, MissionNumber};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
+
+/// How a generated key begins.
+const GENERATED: &str = "auto:";
 
 macro_rules! word {
     ($(#[$about:meta])* $name:ident, $pattern:literal, $accepts:expr) => {
@@ -77,6 +81,15 @@ fn is_number(text: &str) -> bool {
 }
 
 impl Key {
+    /// A key for a request that has none.
+    pub(crate) fn generate() -> Key {
+        Key(format!("{GENERATED}{}", &random().to_string()[..32]))
+    }
+
+    pub(crate) fn is_generated(&self) -> bool {
+        self.0.starts_with(GENERATED)
+    }
+
     /// The same key always leads to the same command in the journal.
     pub(crate) fn event_id(&self) -> EventId {
         EventId(Digest::of_parts(&[

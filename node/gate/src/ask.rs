@@ -46,15 +46,7 @@ impl Gate {
     /// [`GateError`] if the intent is unknown, not committed, not proven, or for another move.
     pub async fn permit(&self, wanted: &Move, asked: IntentDigest) -> Result<Permit, GateError> {
         let intent = self.frozen(asked).await?;
-        // Leaves (entries of the journal) come without proof. Below, the digest proves the intent,
-        // and the receipt proves the commit marker.
-        let authorized = self.leaf(IndexKey::Authorized(asked)).await?;
-        let Some(Event::Authorized(authorized)) = authorized else {
-            return Err(Refused::NotCommitted.into());
-        };
-        let id = PositiveAuthorityTransactionV1::id_of(&authorized.capability_id);
-        let (origin, marker) = self.marker(id).await?;
-        check_history(marker.marker, self.parts.rosters.first_number())?;
+        let (origin, marker) = self.marker_of(asked).await?;
         Ok(bind(
             &self.parts.identity,
             wanted,
@@ -63,6 +55,23 @@ impl Gate {
             &origin,
             &marker,
         )?)
+    }
+
+    /// Fetches the proven commit marker that the nodes show for an intent. The caller compares it with the intent.
+    pub(crate) async fn marker_of(
+        &self,
+        asked: IntentDigest,
+    ) -> Result<(Origin, CommitMarkerV1), GateError> {
+        // Leaves (entries of the journal) come without proof. The digest proves the intent, and the receipt proves the
+        // commit marker.
+        let authorized = self.leaf(IndexKey::Authorized(asked)).await?;
+        let Some(Event::Authorized(authorized)) = authorized else {
+            return Err(Refused::NotCommitted.into());
+        };
+        let id = PositiveAuthorityTransactionV1::id_of(&authorized.capability_id);
+        let (origin, marker) = self.marker(id).await?;
+        check_history(marker.marker, self.parts.rosters.first_number())?;
+        Ok((origin, marker))
     }
 
     /// Fetches an intent. [`bind`] compares it with its digest.
@@ -193,6 +202,7 @@ impl Gate {
             outcome,
             observed_head: Bytes(head),
             detail: Text::lossy(detail),
+            result_optional: None,
         };
         let envelope = Envelope::seal(self.scope_of(open), &self.parts.key, &record);
         self.submit(RawCommand::ReportOutcome(envelope)).await

@@ -172,6 +172,11 @@ impl Gate {
         self.parts.bounds
     }
 
+    /// Whether the gate asks the actuator too.
+    pub fn has_hold_line(&self) -> bool {
+        self.roster_view.hold_line.is_some()
+    }
+
     /// The latest roster that the gate knows.
     pub(crate) fn roster(&self) -> &RosterV1 {
         self.parts.rosters.roster()

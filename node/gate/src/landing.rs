@@ -73,7 +73,7 @@ pub async fn let_through(
 
 /// When the gate asked the actuator and the nodes. Their answers are valid from then on.
 #[derive(Clone, Copy)]
-struct AskedAt {
+pub(crate) struct AskedAt {
     /// `None` if the gate does not ask the actuator.
     hold_line: Option<Monotonic>,
     nodes: Monotonic,
@@ -82,7 +82,7 @@ struct AskedAt {
 /// Asks the actuator and the nodes whether a stop covers the push. If the roster has changed
 /// meanwhile, follows it and asks again. If no node proves the new roster yet, the same push may
 /// pass later.
-async fn confirm_no_stop(
+pub(crate) async fn confirm_no_stop(
     gate: &mut Gate,
     permit: &Permit,
     scope: &Scope,
@@ -160,7 +160,7 @@ async fn submit_claim(
 
 /// After a long outage of sentinel or actuator, the journal refuses claims until the next test of
 /// the stop path. The same push may pass then.
-fn unavailable_if_temporary(error: GateError) -> GateError {
+pub(crate) fn unavailable_if_temporary(error: GateError) -> GateError {
     match error {
         GateError::Refused(Refused::Journal(Refusal::SentinelRequired)) => GateError::Unavailable(
             "sentinel_required: the stop path has no recent successful test".into(),
@@ -171,7 +171,7 @@ fn unavailable_if_temporary(error: GateError) -> GateError {
 
 /// Whether the journal certainly does not have this claim. A refused repeat proves nothing: the
 /// first attempt may be recorded.
-fn never_reached_journal(error: &GateError, is_first: bool) -> bool {
+pub(crate) fn never_reached_journal(error: &GateError, is_first: bool) -> bool {
     is_first && matches!(error, GateError::Refused(_) | GateError::Unavailable(_))
 }
 
@@ -226,7 +226,7 @@ fn accept_move(
 }
 
 /// Returns the time at which the first of the answers expires. Fails if it has expired.
-fn fresh_until(gate: &Gate, asked: AskedAt) -> Result<Monotonic, GateError> {
+pub(crate) fn fresh_until(gate: &Gate, asked: AskedAt) -> Result<Monotonic, GateError> {
     let bounds = gate.bounds();
     let now = Monotonic::now();
     let nodes_until = asked.nodes.plus(bounds.freshness);
@@ -380,7 +380,7 @@ pub(crate) async fn report_outcome(
 }
 
 /// Whether the refusal is about this gate's rights, and not about the claim.
-fn is_about_the_gate(refused: &Refused) -> bool {
+pub(crate) fn is_about_the_gate(refused: &Refused) -> bool {
     matches!(
         refused,
         Refused::Journal(Refusal::Unauthorized | Refusal::WrongOrganism)

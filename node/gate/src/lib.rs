@@ -11,11 +11,14 @@
 //! [`rules`] makes the decisions, without network, clock or disk. [`Repository`] reads and moves
 //! refs; this crate does not call git.
 //!
+//! An [`effector`] is the gate of a realm without refs: it starts programs.
+//!
 //! Only a [`relay`] moves a ref forward by itself. No gate lets a push through because one client or
 //! one node says so. One node is enough to stop a push.
 
 mod ask;
 pub mod config;
+pub mod effector;
 mod gate;
 pub mod hold_line;
 mod landing;

@@ -17,5 +17,8 @@ redlatch_types::planted_bugs! {
         LostClaimsForgotten,
         /// A relay does not move the fence before it gives up a push.
         FenceStays,
+        /// An effector derives the key of its claim from the marker, so that another effector can repeat the claim.
+        CallKeyShared,
+
     }
 }

@@ -12,12 +12,15 @@ use redlatch_types::{
     Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, Scope, TransactionId,
 };
 
+use crate::effector::OpenCall;
 use crate::planted::Bug;
 use crate::rules::binding::Permit;
 use crate::rules::token::AcceptedMove;
 
 const ACCEPTED_MOVES: Table = Table("honoured");
 const CLAIMS: Table = Table("claims");
+/// The calls of an effector whose outcome is not reported yet, by intent.
+const CALLS: Table = Table("calls");
 /// Claims that the journal has lost, for people.
 const LOST_CLAIMS: Table = Table("lost_claims");
 /// Maximum number of claims in one read. A claim reserves its ref, so each ref has at most one.
@@ -212,6 +215,24 @@ impl<S: Store> GateState<S> {
             view.put(ACCEPTED_MOVES, &resource.0.0, &accepted_move.to_canonical())?;
             view.put(CLAIMS, &claim.id().0.0, &claim.to_canonical())
         })
+    }
+
+    /// Returns every open call.
+    pub(crate) fn calls(&self) -> Result<Vec<OpenCall>, StoreError> {
+        let found = self.0.range(CALLS, &[], None, CLAIMS_MAX)?;
+        found.iter().map(|(_, bytes)| decode(bytes)).collect()
+    }
+
+    /// Stores a call durably.
+    pub(crate) fn put_call(&self, call: &OpenCall) -> Result<(), StoreError> {
+        self.0
+            .put(CALLS, &call.job.intent.0.0, &call.to_canonical())
+    }
+
+    /// Deletes a call whose outcome is in the journal, or whose claim the journal has refused.
+    pub(crate) fn forget_call(&self, call: &OpenCall) -> Result<(), StoreError> {
+        self.0
+            .write(|view| view.delete(CALLS, &call.job.intent.0.0))
     }
 
     /// Returns every open claim.

@@ -35,6 +35,14 @@ impl Gate {
     /// # Errors
     /// [`GateError::Unavailable`] if no majority of the voters answers in time.
     pub async fn rollbacks(&self) -> Result<Vec<OpenRollback>, GateError> {
+        let mut orders = self.orders().await?;
+        // This subject may also execute effects in other repositories.
+        orders.retain(|it| is_for_gate(&self.parts.identity, &it.order));
+        Ok(orders)
+    }
+
+    /// The open rollback orders of this gate's subject, in all realms.
+    pub(crate) async fn orders(&self) -> Result<Vec<OpenRollback>, GateError> {
         let (voters, majority) = (self.roster_view.voters.keys(), self.roster().majority());
         let voters = voters.map(String::as_str);
         let subject = &self.parts.identity.subject;
@@ -46,14 +54,9 @@ impl Gate {
             self.parts.bounds.freshness,
         );
         let all = self.roster_view.voters.len();
-        let orders = request
+        request
             .await
-            .map_err(|error| error.to_gate_error(all, "what the gate must undo"))?;
-        // This subject may also execute effects in other repositories.
-        let own = orders
-            .into_iter()
-            .filter(|it| is_for_gate(&self.parts.identity, &it.order));
-        Ok(own.collect())
+            .map_err(|error| error.to_gate_error(all, "what the gate must undo"))
     }
 
     /// Checks the receipt of a rollback order. Returns the history that contains the order.
@@ -70,21 +73,30 @@ impl Gate {
     }
 
     /// Reports the outcome of a rollback.
-    async fn answer(
+    pub(crate) async fn answer(
         &self,
         order: &RollbackOrderV1,
-        outcome: OutcomeKind,
-        head: Vec<u8>,
+        (outcome, head): (OutcomeKind, Vec<u8>),
+        detail: &str,
     ) -> Result<Result<Accepted, Refusal>, GateError> {
-        let record = EffectOutcomeV1 {
+        self.submit_outcome(&EffectOutcomeV1 {
             transaction_id: order.transaction_id,
             marker: order.marker,
             claim_digest: order.digest(),
             outcome,
-            detail: Text::lossy(&reason(order, outcome, &head)),
+            detail: Text::lossy(detail),
             observed_head: Bytes(head),
-        };
-        let envelope = Envelope::seal(self.scope().await?, &self.parts.key, &record);
+            result_optional: None,
+        })
+        .await
+    }
+
+    /// Signs an outcome for the current organism epoch, and submits it.
+    pub(crate) async fn submit_outcome(
+        &self,
+        record: &EffectOutcomeV1,
+    ) -> Result<Result<Accepted, Refusal>, GateError> {
+        let envelope = Envelope::seal(self.scope().await?, &self.parts.key, record);
         self.submit(RawCommand::ReportOutcome(envelope)).await
     }
 }
@@ -218,7 +230,8 @@ async fn undo_one(
             "ref_busy: another process keeps moving the ref".into(),
         ));
     };
-    match gate.answer(order, outcome, now).await? {
+    let detail = reason(order, outcome, &now);
+    match gate.answer(order, (outcome, now), &detail).await? {
         Ok(_) => {
             gate.notify(&format!(
                 "rollback of {} for latch {}: {outcome}",

@@ -27,19 +27,19 @@ use super::subjects;
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A gate, with everything else that was read from its configuration.
-pub(crate) struct LoadedGate {
+pub struct LoadedGate {
     /// Asks the nodes and the actuator, and judges their answers.
-    pub(crate) gate: Gate,
+    pub gate: Gate,
     /// The gate's TLS certificate.
-    pub(crate) credentials: Credentials,
+    pub credentials: Credentials,
     /// The configured genesis.
     genesis: GenesisV1,
     /// The subjects stored in the state folder.
     subjects: Subjects,
     /// Folder for the gate's state.
-    pub(crate) state: PathBuf,
+    pub state: PathBuf,
     /// Address for health checks and metrics of the service, if configured.
-    pub(crate) diagnostics: Option<String>,
+    pub diagnostics: Option<String>,
     /// How long a ref of a candidate or of evidence stays after nothing needs it.
     pub(crate) unused_refs: Duration,
     /// The sentinel that gets the service's reports, if configured.
@@ -77,7 +77,7 @@ impl LoadedGate {
     ///
     /// # Errors
     /// [`Failure`] as from [`LoadedGate::load`] and [`Gate::catch_up`].
-    pub(crate) async fn open(path: &Path) -> Result<LoadedGate, Failure> {
+    pub async fn open(path: &Path) -> Result<LoadedGate, Failure> {
         let mut loaded = LoadedGate::read(path).await?;
         loaded.gate.catch_up().await?;
         Ok(loaded)
@@ -93,7 +93,7 @@ impl LoadedGate {
     /// # Errors
     /// [`GateError::Unavailable`] if no majority answers. [`GateError::Failed`] if the answer cannot be stored, or if
     /// this gate is revoked.
-    pub(crate) async fn subjects(&mut self) -> Result<Vec<ClientIdentityV1>, GateError> {
+    pub async fn subjects(&mut self) -> Result<Vec<ClientIdentityV1>, GateError> {
         let agreed = self.gate.subjects().await?.subjects;
         self.subjects = subjects::keep(&self.state, &self.genesis, agreed.values())?;
         self.check_own_subject()?;
@@ -116,7 +116,7 @@ impl LoadedGate {
     ///
     /// # Errors
     /// [`StoreError::Locked`] if another hook keeps the lock; other [`StoreError`]s for a damaged or unreadable store.
-    pub(crate) async fn state(&self, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
+    pub async fn state(&self, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
         open_state(&self.state, wait).await
     }
 

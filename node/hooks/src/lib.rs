@@ -36,6 +36,7 @@ mod relay;
 mod repository;
 mod script;
 mod sentinel;
+pub mod service;
 mod subjects;
 mod update;
 mod watch;
@@ -195,8 +196,15 @@ fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
  }
 }
 
-/// The file in `--config`, or the gate's configuration in the folder of `--dir`.
 fn config(common: &Common) -> Result<PathBuf, Failure> {
+    gate_config(common, "gate")
+}
+
+/// The file in `--config`, or the configuration of a gate in the folder of `--dir`: that of `--as`, or else of `usual`.
+///
+/// # Errors
+/// [`Failure`] without both options.
+pub fn gate_config(common: &Common, usual: &str) -> Result<PathBuf, Failure> {
     if let Some(file) = &common.config {
         return Ok(file.clone());
     }
@@ -206,9 +214,7 @@ fn config(common: &Common) -> Result<PathBuf, Failure> {
     })?;
     let of = |gate: &str| folder.join("clients").join(gate).join("gate.toml");
     let named = common.subject.as_ref().map(|it| of(it.as_str()));
-    let file = named
-        .filter(|it| it.is_file())
-        .unwrap_or_else(|| of("gate"));
+    let file = named.filter(|it| it.is_file()).unwrap_or_else(|| of(usual));
     if file.is_file() {
         check_not_copied(folder, &file)?;
     }

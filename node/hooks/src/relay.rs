@@ -22,29 +22,23 @@ use redlatch_gate::survey::UnusedRefs;
 use redlatch_gate::{GateError, PendingWork};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world::{self, Monotonic};
-use redlatch_service::diagnostics::{CertificateStatus, Condition, Diagnostics, Gauge, GaugeName};
-use redlatch_service::supervisor::{self, Notification};
+use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Gauge, GaugeName};
 use redlatch_terminal::output::note;
 use redlatch_types::records::LandPayload;
 use tokio::runtime::Handle;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
 
 use crate::config::LoadedGate;
+use crate::connect;
 use crate::forge::{self, Api, ApiError, ForgeConfig, Store, rules};
 use crate::guard::drift_text;
 use crate::sentinel::BYPASSED;
-use crate::{connect, watch as service};
+use crate::service::{Rounds, Shell};
 use requests::Requests;
 
-/// Pause between two questions for work.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Pause after a round that has failed, and between two looks at the pull requests.
-const SLOW_INTERVAL: Duration = Duration::from_secs(2);
+/// Pause between two looks at the pull requests.
+const REQUESTS_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the refs are compared with the journal.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
-/// How often the forge's rules, the roster and the gate's files are read again.
-const RULES_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The fixed text for the journal. Git's own words could differ each time, and each new text is a leaf.
 const UNREACHED: &str = "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
@@ -53,26 +47,6 @@ const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
 const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
 const PROTECTED: GaugeName = GaugeName::new("redlatch_relay_is_protected");
 
-/// The health of one loop of the service. It shows its state in the readiness, and logs each change.
-struct Health {
-    repository: String,
-    ready: Condition,
-    fault: Option<String>,
-}
-
-impl Health {
-    fn show(&mut self, fault: Option<String>) {
-        match &fault {
-            Some(text) => self.ready.unmet(format!("{}: {text}", self.repository)),
-            None => self.ready.met(),
-        }
-        if let Some(text) = fault.as_ref().filter(|_| fault != self.fault) {
-            note(&format!("redlatch: {}: {text}", self.repository));
-        }
-        self.fault = fault;
-    }
-}
-
 /// One repository.
 #[derive(Clone)]
 struct RepositoryContext {
@@ -80,8 +54,6 @@ struct RepositoryContext {
     name: String,
     api: Arc<Api>,
     diagnostics: Diagnostics,
-    /// Changes at each SIGHUP.
-    reloads: watch::Receiver<()>,
     /// Locked while a candidate is fetched.
     fetching: Arc<Mutex<()>>,
 }
@@ -122,15 +94,8 @@ pub(crate) async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
         Failure::new(ExitCode::Usage, "no gate with a forge was found")
             .hint("run redlatch gate connect first")
     };
-    let hangup = signal(SignalKind::hangup());
-    let mut hangup = hangup
-        .map_err(|it| Failure::new(ExitCode::Error, format!("cannot receive signals: {it}")))?;
-    let (diagnostics, (reload, reloads), stopped) = (
-        Diagnostics::default(),
-        watch::channel(()),
-        world::stop_signal(),
-    );
-    let (mut addresses, mut endpoints, mut threads) = (BTreeSet::new(), Vec::new(), Vec::new());
+    let (shell, stopped) = (Shell::new()?, world::stop_signal());
+    let (mut addresses, mut threads) = (BTreeSet::new(), Vec::new());
     configs.first().ok_or_else(unconnected)?;
     for config in configs {
         let api = ForgeConfig::beside(&config)?
@@ -143,50 +108,32 @@ pub(crate) async fn run(configs: Vec<PathBuf>) -> Result<(), Failure> {
             config,
             name,
             api,
-            diagnostics: diagnostics.clone(),
-            reloads: reloads.clone(),
+            diagnostics: shell.diagnostics.clone(),
             fetching: Arc::default(),
         };
         for is_landing in [true, false] {
             let (served, runtime) = (served.clone(), Handle::current());
-            let part = served.part(if is_landing { "landings" } else { "forge" });
+            let rounds = shell.rounds(
+                if is_landing { "landings" } else { "forge" },
+                &served.config,
+                &loaded,
+            );
             threads.push(world::blocking(move || {
-                runtime.block_on(served.run(is_landing, part))
+                runtime.block_on(served.run(is_landing, rounds))
             }));
         }
     }
-    for address in addresses {
-        endpoints.push(service::endpoint(Some(&address), &diagnostics).await?);
-    }
-    world::spawn(supervisor::feed_watchdog());
-    // Fails only if there is no supervisor.
-    let _ = supervisor::notify(Notification::Ready);
-    let reloading = async {
-        while hangup.recv().await.is_some() {
-            reload.send_replace(());
+    let work = async {
+        tokio::select! {
+            biased;
+            () = stopped => Ok(()),
+            ended = try_join_all(threads) => ended.map(drop),
         }
     };
-    tokio::select! {
-        biased;
-        () = stopped => Ok(()),
-        () = reloading => Ok(()),
-        ended = try_join_all(threads) => ended.map(drop),
-    }
+    shell.serve(addresses, work).await
 }
 
 impl RepositoryContext {
-    fn part(&self, name: &'static str) -> Health {
-        let ready = self
-            .diagnostics
-            .readiness
-            .condition(name, &format!("{}: not looked at yet", self.name));
-        Health {
-            repository: self.name.clone(),
-            ready,
-            fault: None,
-        }
-    }
-
     fn gauge(&self, name: GaugeName, help: &'static str) -> Gauge {
         self.diagnostics
             .metrics
@@ -194,50 +141,34 @@ impl RepositoryContext {
     }
 
     /// Runs one of the two loops until the service ends.
-    async fn run(mut self, is_landing: bool, part: Health) -> Result<(), Failure> {
-        let (loaded, mut reloads) = (LoadedGate::open(&self.config).await?, self.reloads.clone());
-        let work = async {
-            match is_landing {
-                true => self.land(loaded, part).await,
-                false => self.observe(loaded, part).await,
-            }
-        };
-        tokio::select! {
-            biased;
-            () = async { while reloads.changed().await.is_ok() {} } => {}
-            () = work => {}
+    async fn run(mut self, is_landing: bool, rounds: Rounds) -> Result<(), Failure> {
+        let loaded = LoadedGate::open(&self.config).await?;
+        match is_landing {
+            true => self.land(loaded, rounds).await,
+            false => tokio::select! {
+                biased;
+                () = rounds.ended() => {}
+                () = self.observe(loaded, rounds) => {}
+            },
         }
         Ok(())
     }
 
-    /// Reads the gate's files and the roster again, after a minute or a SIGHUP. Returns whether that was due.
-    async fn refresh(
-        &mut self,
-        loaded: &mut LoadedGate,
-        last: &mut (Option<Monotonic>, watch::Receiver<()>),
-    ) -> bool {
-        let is_due = last.0.is_none_or(|it| it.elapsed() >= RULES_INTERVAL)
-            || last.1.has_changed().unwrap_or(false);
-        if is_due {
-            last.0 = Some(Monotonic::now());
-            last.1.mark_unchanged();
-            match self.open().await {
-                Ok(opened) => *loaded = opened,
-                Err(failure) => note(&format!(
-                    "redlatch: {}: keeping the previous configuration: {}",
-                    self.name, failure.text
-                )),
-            }
+    /// Reads the forge's settings again.
+    fn reload(&mut self) {
+        let changed = ForgeConfig::beside(&self.config).and_then(|it| {
+            it.filter(|it| *it != self.api.config)
+                .map(|it| it.open())
+                .transpose()
+        });
+        match changed {
+            Ok(Some(api)) => self.api = api,
+            Ok(None) => {}
+            Err(failure) => note(&format!(
+                "redlatch: {}: keeping the previous settings of the forge: {}",
+                self.name, failure.text
+            )),
         }
-        is_due
-    }
-
-    async fn open(&mut self) -> Result<LoadedGate, Failure> {
-        if let Some(forge) = ForgeConfig::beside(&self.config)?.filter(|it| *it != self.api.config)
-        {
-            self.api = forge.open()?;
-        }
-        LoadedGate::open(&self.config).await
     }
 
     fn store(&self, loaded: &LoadedGate) -> Result<Store, GateError> {
@@ -248,27 +179,21 @@ impl RepositoryContext {
         )
     }
 
-    async fn land(&mut self, mut loaded: LoadedGate, mut part: Health) {
+    async fn land(&mut self, loaded: LoadedGate, rounds: Rounds) {
         let unsettled = self.gauge(
             UNSETTLED,
             "Claims without an outcome, and rollbacks that are not done.",
         );
-        let (mut refreshed, mut is_idle) = ((None, self.reloads.clone()), false);
-        loop {
-            self.refresh(&mut loaded, &mut refreshed).await;
-            let result = self.round(&mut loaded, is_idle).await;
-            is_idle = result.as_ref().is_ok_and(|it| it.claims == 0);
-            if let Ok(pending) = &result {
-                unsettled.set(pending.claims + pending.rollbacks);
+        let mut is_idle = false;
+        let round = async |loaded: &mut LoadedGate, is_reloaded: bool| {
+            if is_reloaded {
+                self.reload();
             }
-            let pause = if result.is_ok() {
-                POLL_INTERVAL
-            } else {
-                SLOW_INTERVAL
-            };
-            part.show(result.err().map(|it| it.to_string()));
-            world::sleep(pause).await;
-        }
+            let pending = self.round(loaded, is_idle).await;
+            is_idle = pending.as_ref().is_ok_and(|it| it.claims == 0);
+            pending.map(|it| unsettled.set(it.claims + it.rollbacks))
+        };
+        rounds.repeat(loaded, round).await;
     }
 
     async fn round(
@@ -290,7 +215,7 @@ impl RepositoryContext {
         relay(&mut loaded.gate, &store, &state).await
     }
 
-    async fn observe(&mut self, mut loaded: LoadedGate, mut part: Health) {
+    async fn observe(&mut self, mut loaded: LoadedGate, mut rounds: Rounds) {
         let moved = self.gauge(MOVED, "Protected refs that have moved without the relay.");
         let is_protected = self.gauge(
             PROTECTED,
@@ -301,11 +226,12 @@ impl RepositoryContext {
             &loaded.credentials.validity(),
             world::now_unix_ms(),
         );
-        let (mut refreshed, mut surveyed) = ((None, self.reloads.clone()), Monotonic::now());
+        let mut surveyed = Monotonic::now();
         let (mut requests, mut seen) = (Requests::default(), Observation::default());
         loop {
-            let is_refreshed = self.refresh(&mut loaded, &mut refreshed).await;
+            let is_refreshed = rounds.reload(&mut loaded).await;
             if is_refreshed {
+                self.reload();
                 certificate.show(&loaded.credentials.validity(), world::now_unix_ms());
                 seen.unknown = None;
             }
@@ -331,10 +257,10 @@ impl RepositoryContext {
                         .await;
                 }
                 let drift = weakness.or(drift_text(&seen.moved));
-                part.show(drift.map(|it| format!("ALARM: {it}")).or(fault));
+                rounds.show(drift.map(|it| format!("ALARM: {it}")).or(fault));
             }
             requests.update(&self.config, &self.api, &self.name).await;
-            world::sleep(SLOW_INTERVAL).await;
+            world::sleep(REQUESTS_INTERVAL).await;
         }
     }
 

@@ -6,7 +6,7 @@ use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_proto::v1;
 use redlatch_types::limits::FORGE_LEVEL;
-use redlatch_types::records::{CommitMarkerV1, GateReportV1, LandPayload};
+use redlatch_types::records::{ActionPayload, CommitMarkerV1, GateReportV1};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 
 /// Most landings, drifts or unsettled pushes in one answer.
@@ -20,17 +20,19 @@ pub fn work(
     repository: &Name,
     request: &v1::GateWorkRequest,
 ) -> v1::GateWorkResponse {
-    let mut landings: Vec<_> = open_landings(authority)
-        .filter(|(land, ..)| land.resource.repository == *repository)
-        .collect();
-    landings.sort_by_key(|(_, marker, _)| marker.marker);
-    let landings = landings
-        .into_iter()
-        .take(LISTED_MAX)
-        .map(|(_, marker, is_claimed)| v1::OpenLanding {
-            intent_digest: marker.intent_digest.0.0.to_vec(),
-            is_claimed,
-        });
+    let open = |is_wanted: fn(&ActionPayload) -> bool| {
+        let of_realm = open_effects(authority)
+            .filter(|(it, ..)| is_wanted(it) && it.resource().realm() == repository.as_str());
+        let mut effects: Vec<_> = of_realm.collect();
+        effects.sort_by_key(|(_, marker, _)| marker.marker);
+        let listed = effects.into_iter().take(LISTED_MAX);
+        listed
+            .map(|(_, marker, is_claimed)| v1::OpenLanding {
+                intent_digest: marker.intent_digest.0.0.to_vec(),
+                is_claimed,
+            })
+            .collect()
+    };
     let resources = authority
         .resources
         .values()
@@ -58,7 +60,8 @@ pub fn work(
         .filter(|it| it.feature_level >= FORGE_LEVEL)
         .map(|it| it.constitution.protection_of(repository));
     v1::GateWorkResponse {
-        landings: landings.collect(),
+        landings: open(|it| it.land().is_some()),
+        calls: open(|it| it.call().is_some()),
         heads: heads.take(REFS_MAX).collect(),
         unneeded: request
             .stored
@@ -76,10 +79,10 @@ pub fn work(
     }
 }
 
-/// The committed landings that a gate can claim or has claimed, each with whether it has.
-fn open_landings(
+/// The committed effects that a gate can claim or has claimed, each with whether it has.
+fn open_effects(
     authority: &Authority,
-) -> impl Iterator<Item = (&LandPayload, &CommitMarkerV1, bool)> {
+) -> impl Iterator<Item = (&ActionPayload, &CommitMarkerV1, bool)> {
     authority.unfinished_intents().filter_map(|(_, live)| {
         let IntentStage::InTransaction(id) = &live.stage else {
             return None;
@@ -91,7 +94,7 @@ fn open_landings(
         let is_claimed = matches!(effect, EffectStage::Claimed(..));
         let is_due = *effect == EffectStage::Unclaimed
             && authority.clock.state_time < marker.effect_deadline;
-        (is_claimed || is_due).then_some((live.intent.payload.land()?, &**marker, is_claimed))
+        (is_claimed || is_due).then_some((&live.intent.payload, &**marker, is_claimed))
     })
 }
 
@@ -120,8 +123,9 @@ fn needed(authority: &Authority) -> BTreeSet<Digest> {
 
 /// The landings that a gate has claimed and not reported, for people.
 pub fn unsettled(authority: &Authority) -> Vec<String> {
-    let claimed = open_landings(authority).filter(|(.., is_claimed)| *is_claimed);
-    let texts = claimed.map(|(land, marker, _)| {
+    let claimed = open_effects(authority)
+        .filter_map(|(it, marker, is_claimed)| is_claimed.then_some((it.land()?, marker)));
+    let texts = claimed.map(|(land, marker)| {
         format!(
             "{} of {} may still move to {}: intent {}",
             land.resource.reference,

@@ -164,9 +164,14 @@ impl Common {
         }
     }
 
-    /// Repeats `--dir` in the commands that a text suggests about missions, because the reader has several shells. The
+    /// Repeats `--dir` in the commands that a text suggests about missions, landings and calls, because the reader has several shells. The
     /// variable for this option needs no repetition.
     pub fn repeat_dir(&self, text: &str) -> String {
+        self.repeat_dir_in(text, &["mission", "land", "effect wait", "effect actions"])
+    }
+
+    /// Like [`Common::repeat_dir`], for these commands.
+    pub fn repeat_dir_in(&self, text: &str, commands: &[&str]) -> String {
         let variable = environment::text("REDLATCH_DIR");
         let dir = self.dir.as_ref().and_then(|it| it.to_str());
         let Some(dir) = dir.filter(|it| variable.as_deref() != Some(*it)) else {
@@ -181,9 +186,7 @@ impl Common {
             let found = format!("redlatch {command} ");
             text.replace(&found, &format!("redlatch --dir {dir} {command} "))
         };
-        ["mission", "land"]
-            .into_iter()
-            .fold(text.to_owned(), repeat)
+        commands.iter().copied().fold(text.to_owned(), repeat)
     }
 }
 

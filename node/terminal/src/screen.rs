@@ -23,7 +23,15 @@ use redlatch_types::records::{
 use rustix::termios::tcgetwinsize;
 
 /// Facts of a summary that decide, in the order on the screen.
-const FIRST: [&str; 5] = ["proposed by", "action", "what", "resource", "risk"];
+const FIRST: [&str; 7] = [
+    "proposed by",
+    "action",
+    "what",
+    "argument",
+    "input",
+    "resource",
+    "risk",
+];
 /// Facts of a summary that are free texts.
 const FREE_TEXTS: [&str; 5] = ["objective", "amended by", "host", "platform", "reason"];
 /// Width of a terminal that does not tell its width.
@@ -144,6 +152,9 @@ fn new_key(payload: &ActionPayload) -> Option<&HumanKeyV1> {
 pub fn consequence(payload: &ActionPayload, executor: &str) -> String {
     match payload.class().is_external() {
         true if payload.land().is_some() => format!("{executor} may move the branch once"),
+        true if payload.call().is_some() => {
+            format!("{executor} may start this call once, with its credentials")
+        }
         true => format!("{executor} may carry out the effect once"),
         false => "the change takes effect, and everything permitted before it is void".to_owned(),
     }

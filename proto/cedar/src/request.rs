@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use cedar_policy::{Context, Entities, Entity, EntityUid, Request, Schema};
-use redlatch_types::records::{ResourceRef, SovereignActionIntentV1};
+use redlatch_types::records::{CallV1, SovereignActionIntentV1};
 use redlatch_types::{IntentDigest, SubjectId};
 
-use crate::value::{Value, entity, number, subject, text, tier, to_message};
+use crate::value::{Value, entity, number, record, subject, text, tier, to_message};
 
 /// The facts that the policies judge.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Question<'_> {
         let changed = intent.payload.resource();
         let name = format!("{}:{}", changed.realm(), changed.path());
         let resource = entity("Resource", &name)?;
-        let entities = entities(&changed, resource.clone(), schema)?;
+        let entities = entities(intent, resource.clone(), schema)?;
         let request = Request::new(
             entity("Subject", intent.proposer_subject_id.as_str())?,
             entity("Action", intent.action.word())?,
@@ -74,6 +74,10 @@ impl Question<'_> {
             ("evidence", Some(number(intent.evidence.len() as u64)?)),
             ("old", old_and_new_head.and_then(|(old, _)| head(&old.0))),
             ("new", old_and_new_head.and_then(|(_, new)| head(&new.0))),
+            (
+                "call",
+                intent.payload.call().map(|it| call(&it.call)).transpose()?,
+            ),
             ("frozen_at", Some(number(self.frozen_at)?)),
             ("expires_at", Some(number(intent.expires_at)?)),
             ("effect_deadline", Some(number(intent.effect_deadline_ms)?)),
@@ -88,9 +92,46 @@ impl Question<'_> {
     }
 }
 
-fn entities(changed: &ResourceRef, id: EntityUid, schema: &Schema) -> Result<Entities, String> {
+/// Names of the two entities of the type `Values`.
+const ARGUMENTS: &str = "arguments";
+const INPUTS: &str = "inputs";
+
+fn call(call: &CallV1) -> Result<Value, String> {
+    record([
+        ("name", text(call.action.as_str())),
+        ("definition", text(&call.definition_digest.to_string())),
+        (
+            ARGUMENTS,
+            Value::new_entity_uid(entity("Values", ARGUMENTS)?),
+        ),
+        (INPUTS, Value::new_entity_uid(entity("Values", INPUTS)?)),
+    ])
+}
+
+fn values(id: &str, tags: impl Iterator<Item = (String, Value)>) -> Result<Entity, String> {
+    Entity::new_with_tags(entity("Values", id)?, [], [], tags).map_err(to_message)
+}
+
+fn entities(
+    intent: &SovereignActionIntentV1,
+    id: EntityUid,
+    schema: &Schema,
+) -> Result<Entities, String> {
+    let changed = intent.payload.resource();
     let attributes = HashMap::from([("path".to_owned(), text(changed.path()))]);
     let realm = entity("Realm", changed.realm())?;
-    let resource = Entity::new(id, attributes, HashSet::from([realm])).map_err(to_message)?;
-    Entities::from_entities([resource], Some(schema)).map_err(to_message)
+    let mut all = vec![Entity::new(id, attributes, HashSet::from([realm])).map_err(to_message)?];
+    if let Some(CallV1 {
+        arguments, inputs, ..
+    }) = intent.payload.call().map(|it| &it.call)
+    {
+        let arguments = arguments
+            .iter()
+            .map(|it| (it.name.to_string(), text(it.value.as_str())));
+        let inputs = inputs
+            .iter()
+            .map(|it| (it.name.to_string(), text(&it.digest.to_string())));
+        all.extend([values(ARGUMENTS, arguments)?, values(INPUTS, inputs)?]);
+    }
+    Entities::from_entities(all, Some(schema)).map_err(to_message)
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_base::config::nearest;
-use redlatch_types::records::ORGANISM_REALM;
+use redlatch_types::records::{CALLS, ORGANISM_REALM};
 
 const BRANCHES: &str = "refs/heads/";
 /// The refs that a prefix may be about. Benchmarks use the last.
@@ -94,7 +94,8 @@ impl<'a> Realms<'a> {
             .split(['*', '?', '[', '{'])
             .next()
             .unwrap_or_default();
-        let is_git = self.repositories.contains(realm) || prefix.starts_with("refs/");
+        let is_git = !prefix.starts_with(CALLS)
+            && (self.repositories.contains(realm) || prefix.starts_with("refs/"));
         let found = match realm {
             ORGANISM_REALM => part_flaw(literal),
             _ if is_git => ref_flaw(literal),

@@ -128,6 +128,16 @@ pub struct AdmittedV1 {
 }
 
 impl AdmittedV1 {
+    /// The admissions of these subjects, as the nodes have listed them.
+    pub fn of_all(subjects: &[ClientIdentityV1]) -> impl Iterator<Item = (&SubjectId, AdmittedV1)> {
+        subjects.iter().filter_map(|it| {
+            Some((
+                &it.subject_id,
+                AdmittedV1::of(it, it.admission_optional.as_deref()?, 0),
+            ))
+        })
+    }
+
     /// A subject's admission, as the leaf at `position` states it.
     pub fn of(subject: &ClientIdentityV1, admission: &AdmissionV1, position: u64) -> AdmittedV1 {
         AdmittedV1 {

@@ -185,5 +185,12 @@ pub const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// The feature level of protected refs, relays and the adoption of a head.
 pub const FORGE_LEVEL: u64 = 9;
+
+/// The feature level from which agents can ask effectors for guarded calls.
+pub const CALL_LEVEL: u64 = 9;
+/// Most arguments of one call, and most input files.
+pub const CALL_PARAMETERS_MAX: usize = 32;
+/// Most bytes of all input files of one call.
+pub const CALL_INPUT_BYTES_MAX: u64 = 64 << 20;
 /// Most moved refs in the report of a gate.
 pub const MOVED_REFS_MAX: usize = 32;

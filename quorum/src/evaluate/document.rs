@@ -172,6 +172,7 @@ fn payload(it: &ActionPayload) -> Value {
         | ActionPayload::BlockRatify(it)
         | ActionPayload::BlockArchive(it)
         | ActionPayload::ExternalEffect(it) => swap(it),
+        ActionPayload::Call(it) => call(it),
         ActionPayload::ConstitutionAmend(it) => {
             fields!(
                 &**it,
@@ -285,6 +286,40 @@ fn swap(it: &SwapPayload) -> Value {
     )
 }
 
+/// A call has the members of every other external effect, and `call`.
+fn call(it: &CallPayload) -> Value {
+    let argument = |it: &CallArgumentV1| {
+        fields!(
+            it,
+            CallArgumentV1 {
+                name: text,
+                value: text,
+            }
+        )
+    };
+    let input = |it: &CallInputV1| {
+        fields!(
+            it,
+            CallInputV1 {
+                name: text,
+                digest: text,
+                bytes: text,
+            }
+        )
+    };
+    let mut members = swap(&it.swap);
+    members["call"] = fields!(
+        &it.call,
+        CallV1 {
+            action: text,
+            definition_digest: text,
+            arguments: list(argument),
+            inputs: list(input),
+        }
+    );
+    members
+}
+
 fn constitution(it: &ConstitutionV1) -> Value {
     fields!(
         it,
@@ -309,6 +344,7 @@ fn constitution(it: &ConstitutionV1) -> Value {
             mission_refs: list(scope),
             checks: list(check),
             protections: list(protection),
+            reserved_resources: list(scope),
         }
     )
 }

@@ -138,6 +138,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         mission_refs: Vec::new(),
         checks: terms.checks.clone(),
         protections: terms.protections.clone(),
+        reserved_resources: Vec::new(),
     }
 }
 

@@ -34,6 +34,7 @@ pub(super) fn m1_i1_an_effect_is_done_only_under_the_marker_of_its_transaction()
         outcome: OutcomeKind::Done,
         observed_head: Bytes(vec![7; 20]),
         detail: Text::default(),
+        result_optional: None,
     };
     let with_other_marker = EffectOutcomeV1 {
         marker: other_marker,

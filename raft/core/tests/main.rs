@@ -12,6 +12,7 @@ mod authorize;
 mod bindings;
 mod boot;
 mod bounds;
+mod calls;
 mod chain;
 mod changes;
 mod checks;

@@ -59,12 +59,12 @@ pub enum Limit {
     Risk(RiskClass),
 }
 
-/// Resources that an intent may act on, and refs that it may move in every added repository.
+/// Resources that an intent may act on, and the refs and calls that are allowed in every added repository or realm.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AllowedOrAdded {
     /// The resources that the rules name.
     pub scopes: Vec<ResourceScope>,
-    /// The beginnings of the allowed refs in an added repository.
+    /// The beginnings of the allowed refs and calls in an added repository or realm.
     pub ref_prefixes: Vec<Text>,
     /// The repositories whose addition is proven.
     pub repositories: BTreeSet<Name>,
@@ -75,16 +75,20 @@ impl AllowedOrAdded {
     /// is no verdict about an unknown repository.
     fn judge(&self, case: &Case<'_>) -> Finding {
         let named = Limit::Allowed(self.scopes.clone()).judge(case);
-        let Some(land) = case.intent.payload.land().map(|it| &it.resource) else {
+        let (payload, resource) = (&case.intent.payload, case.intent.payload.resource());
+        if payload.land().is_none() && payload.call().is_none() {
             return named;
-        };
+        }
         let allows =
-            |it: &Text| !it.as_str().is_empty() && land.reference.as_str().starts_with(it.as_str());
-        let is_added = self.repositories.contains(&land.repository);
+            |it: &Text| !it.as_str().is_empty() && resource.path().starts_with(it.as_str());
+        let is_added = self
+            .repositories
+            .iter()
+            .any(|it| it.as_str() == resource.realm());
         let is_named = self
             .scopes
             .iter()
-            .any(|it| it.repository == land.repository);
+            .any(|it| it.repository.as_str() == resource.realm());
         if !self.ref_prefixes.iter().any(allows) || is_named {
             return named;
         }

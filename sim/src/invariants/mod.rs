@@ -119,7 +119,7 @@ pub const ALL: [Invariant; 46] = [
 ];
 
 /// The invariants that watch each process, in a world with that process.
-pub const WATCHED: [(&str, &[&str]); 6] = [
+pub const WATCHED: [(&str, &[&str]); 7] = [
     (
         "redlatch-node",
         &[
@@ -138,6 +138,10 @@ pub const WATCHED: [(&str, &[&str]); 6] = [
         &["red_never_lost", "red_reaches_terminal"],
     ),
     ("redlatch-actuator", &["red_reaches_terminal"]),
+    (
+        "redlatch effect serve",
+        &["gates_obey_latches", "outcomes_are_true"],
+    ),
     ("redlatch-runner", &["landings_are_checked"]),
     (
         "redlatch gate",

@@ -1,6 +1,7 @@
 //! `outcomes_are_true`: what a gate reports about an effect is what happened to its ref.
 //!
 //! A report of *done* follows a move, and no move follows a report of *failed*. No intent moves a ref twice.
+//! The start of a guarded call counts as a move.
 //! A rollback is *done* if the ref is back, or never moved. A failed rollback may still succeed later.
 
 use std::collections::BTreeSet;
@@ -26,13 +27,15 @@ fn check(history: &History) -> Result<(), String> {
         return Err(format!("{second:?} is the second move by its intent"));
     }
     // In a world without a gate, simulated people report effects, and no ref moves.
-    let is_a_landing = |intent| history.journal.landings.contains_key(intent);
+    let is_of_gate = |intent| {
+        history.journal.landings.contains_key(intent) || history.gate.calls.contains(intent)
+    };
     let reported = history
         .journal
         .reported
         .iter()
         .filter(|_| history.gate.is_present);
-    for (position, reported) in reported.filter(|(_, reported)| is_a_landing(&reported.intent)) {
+    for (position, reported) in reported.filter(|(_, reported)| is_of_gate(&reported.intent)) {
         let reported_us = history.written.get(position).copied().unwrap_or(u64::MAX);
         if let Some(what) = find_contradiction(moved, reported, reported_us) {
             return Err(format!("{reported:?} at {position}: {what}"));

@@ -42,6 +42,7 @@
 //! | `hostile_coordinator` | the leader's coordinator proposes commands that the journal must refuse |
 //! | `gate_under_stops` | the gate is killed after a claim, hears of stops from one side only, and undoes a landing |
 //! | `late_pushes` | two relays land on a forge whose pushes arrive late, while they are killed and a RED comes |
+//! | `calls` | two effectors race for each guarded call, while they and the leader are killed, and a RED comes |
 //! | `persons_disagree` | persons approve, decline and change their mind while leaders are killed and cut off |
 //! | `missions` | agents take missions to their end while nodes fail, and a RED stops one mission |
 //! | `mission_across_leaders` | the leader is killed after each event of a mission |
@@ -53,6 +54,7 @@
 //! Every scenario ends with [`crate::liveness::settle`].
 
 mod admissions;
+mod calls;
 mod checks;
 mod decision_lifetime;
 mod disks;
@@ -78,7 +80,8 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, CHECK_LEVEL, FORGE_LEVEL, MISSION_LEVEL, PROOF_LEVEL,
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, CHECK_LEVEL, FORGE_LEVEL, MISSION_LEVEL,
+    PROOF_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -119,6 +122,8 @@ const PERSONS_DISAGREE: &str = "persons_disagree";
 const NODE_IS_REPLACED: &str = "node_is_replaced";
 /// The scenario with named checks.
 const CHECKS: &str = "checks";
+/// The scenario with effectors.
+const CALLS: &str = "calls";
 /// The scenario with a forge.
 const LATE_PUSHES: &str = "late_pushes";
 /// The scenarios with missions.
@@ -144,13 +149,14 @@ impl Scenario {
             NODE_IS_REPLACED => ADMISSION_LEVEL,
             CHECKS => CHECK_LEVEL,
             LATE_PUSHES => FORGE_LEVEL,
+            CALLS => CALL_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 46] = [
+pub const ALL: [Scenario; 47] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -350,6 +356,11 @@ pub const ALL: [Scenario; 46] = [
         name: LATE_PUSHES,
         nodes: 3,
         run: |world, _| Box::pin(relays::late_pushes(world)),
+    },
+    Scenario {
+        name: CALLS,
+        nodes: 3,
+        run: |world, _| Box::pin(calls::calls(world)),
     },
     Scenario {
         name: PERSONS_DISAGREE,

@@ -109,7 +109,7 @@ async fn begin_push(
         .await
 }
 
-async fn wait_until_reported(
+pub(super) async fn wait_until_reported(
     world: &mut World,
     intent: IntentDigest,
     outcome: OutcomeKind,
@@ -125,7 +125,7 @@ async fn wait_until_reported(
     };
     world
         .until(
-            &format!("a relay reports {outcome}"),
+            &format!("the gate reports {outcome}"),
             STEP_TIMEOUT,
             is_reported,
         )

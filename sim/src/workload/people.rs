@@ -23,14 +23,17 @@ use redlatch_proto::v1::support_request::Support;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::{CommandKind, RawCommand};
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{ActionPayload, AuthorityVariant, ResourceRef};
-use redlatch_types::{Canonical, IntentDigest, MarkerNumber, TransactionId};
+use redlatch_types::records::{
+    ActionPayload, AuthorityVariant, CALLS, CallPayload, CallV1, ExternalResource, ResourceRef,
+    Text,
+};
+use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, TransactionId};
 
 use super::Workload;
 use super::coordinator::build_claim;
 use crate::goals::{Goal, NextStep};
 use crate::human_decisions::Basis;
-use crate::organism::{PERSON, VERIFIERS};
+use crate::organism::{PERSON, REPOSITORY, VERIFIERS};
 use crate::process::Raft;
 use crate::seed::Rng;
 use crate::trace::Who;
@@ -100,6 +103,30 @@ impl Workload {
         loop {
             let progress = nodes.progress(intent, STEP_DEADLINE).await;
             if progress.is_ok_and(|it| it.advice.len() == VERIFIERS.len()) {
+                return intent;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// A person approves a guarded call on a resource of its own. Returns when the call is committed.
+    pub async fn commit_call(&self, rng: &mut Rng) -> IntentDigest {
+        loop {
+            let resource = ExternalResource {
+                realm: REPOSITORY.parse().expect("a name"),
+                path: Text::lossy(&format!("{CALLS}{}", rng.digest())),
+            };
+            let call = CallV1 {
+                action: "deploy".parse().expect("a name"),
+                definition_digest: rng.digest(),
+                arguments: Vec::new(),
+                inputs: Vec::new(),
+            };
+            let payload =
+                ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
+            if let Some(intent) = self.propose_change(payload, rng).await
+                && self.carry_out(intent, rng).await.is_some()
+            {
                 return intent;
             }
             sleep(RETRY_PAUSE).await;
@@ -260,6 +287,9 @@ impl Workload {
         let organism = &self.stage.organism;
         let payload =
             self.read_state(|state| Some(state.intents.get(&intent)?.intent.payload.clone()))?;
+        if payload.call().is_some() {
+            return Some(());
+        }
         if payload.land().is_some() && self.stage.parties.get().is_some() {
             self.wait_until_landed(&payload.resource()).await;
             return Some(());

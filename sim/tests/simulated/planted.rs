@@ -103,6 +103,7 @@ planted! {
     actuator_unasked;
     push_thought_gone;
     fence_stays;
+    call_key_shared;
     subject_unfenced;
     freeze_unseen;
     red_latched_again;

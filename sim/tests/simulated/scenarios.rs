@@ -64,6 +64,7 @@ scenarios! {
     the_journal_refuses_a_hostile_coordinator "hostile_coordinator" [1, 2];
     a_gate_obeys_every_stop "gate_under_stops" [1, 2, 3, 4];
     no_late_push_lands_after_a_failure_is_reported "late_pushes" [1, 2, 3, 4];
+    no_call_starts_twice "calls" [1, 2, 3, 4];
     persons_decide_although_they_disagree "persons_disagree" [1, 2];
     missions_end_although_nodes_fail "missions" [1, 2];
     a_mission_continues_after_each_leader "mission_across_leaders" [1];

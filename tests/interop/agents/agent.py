@@ -58,6 +58,8 @@ class Agent:
                 person("mission", "confirm", data["mission"], "--yes")
             elif data.get("waits_for") == "judge":
                 person("mission", "answer", data["mission"], "--yes")
+            elif data.get("state") == "undecided" and data.get("decided_by") == "HUMAN":
+                person("approve", data["intent"], "--yes")
             if "tool" not in reply["next"]:
                 return reply
             tool, arguments = reply["next"]["tool"], reply["next"]["arguments"]
@@ -76,6 +78,13 @@ async def lands_after_a_repair(agent: Agent) -> None:
 async def finishes_a_mission(agent: Agent) -> None:
     ended = await agent.follow("mission_new", {"brief": BRIEF})
     assert ended["untrusted_data"]["outcome"] == "complete", ended
+
+
+async def makes_a_guarded_call(agent: Agent) -> None:
+    (action,) = (await agent.call("actions", {}))["untrusted_data"]["actions"]
+    inputs = dict.fromkeys(action["inputs"], "check.sh")
+    called = await agent.follow("call", {"action": action["action"], "inputs": inputs})
+    assert called["untrusted_data"]["output"].startswith("1 "), called
 
 
 async def withdraws_what_waits_for_persons(agent: Agent) -> None:
@@ -100,7 +109,8 @@ async def main() -> None:
     async with Client(StdioServerParameters(**server)) as client:
         assert client.protocol_version == "2026-07-28"
         agent = Agent(client)
-        for part in (lands_after_a_repair, finishes_a_mission, withdraws_what_waits_for_persons, stops_at_a_red):
+        parts = (lands_after_a_repair, finishes_a_mission, makes_a_guarded_call, withdraws_what_waits_for_persons)
+        for part in (*parts, stops_at_a_red):
             await part(agent)
         await agent.call("wait", {"mission": "m1"})
         assert agent.called == {tool.name for tool in (await client.list_tools()).tools}, agent.called

@@ -11,12 +11,13 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::propose::grants::{BUDGET, LIFE_S};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file;
+use redlatch_link::transport::check_address;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, AdmissionV1, AdmitPayload, AutonomyGrantV1,
-    ClientIdentityV1, HumanKeyV1, JoiningV1, ORGANISM_REALM, PromotionPayload, RepositoryPayload,
-    RepositoryV1, ResourceScope, RiskClass, RosterNode, RosterPayload, Seat, SubjectPayload, Text,
-    Tier,
+    ClientIdentityV1, EFFECTOR_SCHEME, HumanKeyV1, JoiningV1, ORGANISM_REALM, PromotionPayload,
+    RepositoryPayload, RepositoryV1, ResourceScope, RiskClass, RosterNode, RosterPayload, Seat,
+    SubjectPayload, Text, Tier,
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
@@ -32,7 +33,10 @@ pub(super) struct Options {
     /// gate, NAME=URL adds a new repository.
     #[arg(long = "repository", value_name = "NAME[=URL]", value_parser = repository)]
     repositories: Vec<(Name, Option<Text>)>,
-    /// Agent or runner that may act on the new repository; may be repeated. Persons and operators always may.
+    /// Realm of an effector in which the party acts; may be repeated. With an effector, NAME=HOST:PORT adds its realm.
+    #[arg(long = "realm", value_name = "NAME[=HOST:PORT]", value_parser = realm)]
+    realms: Vec<(Name, Option<Text>)>,
+    /// Agent or runner that may act on the new repository or realm; may be repeated. Persons and operators always may.
     #[arg(long = "for", value_name = "SUBJECT")]
     subjects: Vec<SubjectId>,
     /// The node or verifier whose place the newcomer takes.
@@ -48,8 +52,23 @@ pub(super) struct Options {
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u64).range(1..3_650))]
     days: u64,
     /// Give a party of the organism a new end. Nothing else changes.
-    #[arg(long, conflicts_with_all = ["repositories", "subjects", "replaces", "dataset"])]
+    #[arg(long, conflicts_with_all = ["repositories", "realms", "subjects", "replaces", "dataset"])]
     renew: bool,
+}
+
+impl Options {
+    /// The named repositories and realms. A new one has its URL.
+    fn places(&self) -> Vec<(Name, Option<Text>)> {
+        [&self.repositories[..], &self.realms].concat()
+    }
+}
+
+fn realm(text: &str) -> Result<(Name, Option<Text>), String> {
+    let Some((name, address)) = text.split_once('=') else {
+        return repository(text);
+    };
+    check_address(address).map_err(|it| it.to_string())?;
+    repository(&format!("{name}={EFFECTOR_SCHEME}{address}"))
 }
 
 fn repository(text: &str) -> Result<(Name, Option<Text>), String> {
@@ -184,7 +203,8 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
         let text = format!("persons cannot admit the {role}: only the root changes it");
         return Err(Failure::new(ExitCode::Refused, text).hint("see redlatch root draft --help"));
     }
-    let has_url = options.repositories.iter().any(|(_, url)| url.is_some());
+    let places = options.places();
+    let has_url = places.iter().any(|(_, url)| url.is_some());
     let mut passkeys = newcomer.passkeys.iter();
     let mistakes = [
         (
@@ -192,16 +212,16 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
             "--replaces is for a node or verifier",
         ),
         (
-            !options.repositories.is_empty() && role.has_seat(),
-            "--repository is not for a node or verifier",
+            !places.is_empty() && role.has_seat(),
+            "--repository or --realm is not for a node or verifier",
         ),
         (
-            has_url && (role != PartyRole::Gate || options.repositories.len() > 1),
+            has_url && (role != PartyRole::Gate || places.len() > 1),
             "a new repository needs a gate of its own: enrol one, and name only this repository",
         ),
         (
             !options.subjects.is_empty() && !has_url,
-            "--for needs --repository NAME=URL",
+            "--for needs --repository NAME=URL, or --realm NAME=HOST:PORT",
         ),
         (
             options.dataset.is_some() && role != PartyRole::Agent,
@@ -369,7 +389,7 @@ impl Change<'_> {
             person_optional: None,
             admission_optional: Some(self.admission.clone()),
         };
-        if let [(name, Some(url))] = &self.options.repositories[..] {
+        if let [(name, Some(url))] = &self.options.places()[..] {
             let repository = RepositoryV1 {
                 name: name.clone(),
                 url: url.clone(),
@@ -389,7 +409,7 @@ impl Change<'_> {
 
     /// The realms of a subject. Persons and operators also act on the organism.
     fn scopes(&self, kind: ActorKind) -> Result<Vec<Name>, Failure> {
-        let (known, named) = (repositories(self.rules), &self.options.repositories);
+        let (known, named) = (repositories(self.rules), &self.options.places());
         let listed = || {
             known
                 .iter()
@@ -399,6 +419,19 @@ impl Change<'_> {
         };
         for (name, url) in named {
             let is_known = known.contains(name) || name.as_str() == ORGANISM_REALM;
+            let is_effector = |it: &ClientIdentityV1| {
+                it.actor_kind == ActorKind::Gate
+                    && it.revoked_at_optional.is_none()
+                    && it.scopes.contains(name)
+            };
+            if kind == ActorKind::Gate
+                && self.rules.effector_address(name).is_some()
+                && self.rules.subjects.iter().any(is_effector)
+            {
+                return Err(usage(format!("the realm {name} has an effector")).hint(
+                    "to replace it, revoke it first, and then name the realm without an address",
+                ));
+            }
             if is_known && url.is_some() {
                 return Err(usage(format!("the name {name} is used")).hint(
                     "choose another name; for one more gate of a repository, leave out the URL",
@@ -414,14 +447,16 @@ impl Change<'_> {
             }
         }
         let mut scopes: BTreeSet<Name> = named.iter().map(|(name, _)| name.clone()).collect();
-        if scopes.is_empty() {
-            if kind == ActorKind::Gate || known.len() > 1 && !governs(kind) {
-                return Err(usage("--repository is missing".to_owned()).hint(format!(
-                    "name one of {}; a gate with --repository NAME=URL adds a new one",
-                    listed()
-                )));
+        if scopes.is_empty() || governs(kind) && self.options.repositories.is_empty() {
+            // An agent gets the realm of an effector only by name.
+            let usual = match governs(kind) {
+                true => Vec::from_iter(known.iter().cloned()),
+                false => self.rules.repositories_among(&known),
+            };
+            if kind == ActorKind::Gate || usual.len() > 1 && !governs(kind) {
+                return Err(usage("--repository is missing".to_owned()).hint(format!("name one of {}; a gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));
             }
-            scopes.clone_from(&known);
+            scopes.extend(usual);
         }
         scopes.extend(Name::new(ORGANISM_REALM).ok().filter(|_| governs(kind)));
         Ok(scopes.into_iter().collect())
@@ -463,7 +498,12 @@ impl Change<'_> {
             max_tier: Tier::A1,
             action_classes: vec![ActionClass::Land],
             risk_domains: vec![RiskClass::Low],
-            resource_environment_scope: subject.scopes.iter().map(branches).collect(),
+            resource_environment_scope: self
+                .rules
+                .repositories_among(&subject.scopes)
+                .iter()
+                .map(branches)
+                .collect(),
             budget: BUDGET,
             promotion_receipt_id: Digest::ZERO,
             issued_at: self.today,
@@ -487,7 +527,7 @@ fn governs(kind: ActorKind) -> bool {
     matches!(kind, ActorKind::Human | ActorKind::Operator)
 }
 
-/// The repositories that have or had a gate.
+/// The repositories and realms that have or had a gate.
 pub(super) fn repositories(rules: &InForce) -> BTreeSet<Name> {
     let gates = rules
         .subjects

@@ -21,6 +21,7 @@ use redlatch_types::{IntentDigest, SubjectId};
 
 use super::change::Newcomer;
 use crate::dev;
+use crate::found::configs::EFFECTOR_FILE;
 use crate::found::configs::HostSettings;
 use crate::found::configs::Repository;
 use crate::found::enrol::enrol_locally;
@@ -213,6 +214,13 @@ impl LocalParty {
                 format!(
                     "restart redlatch dev, or run env -u REDLATCH_DIR redlatch-node --config {}",
                     file("node.toml")
+                ),
+            ),
+            PartyRole::Gate if self.folder.join(EFFECTOR_FILE).exists() => (
+                EFFECTOR_FILE,
+                format!(
+                    "put definitions in {}, and restart redlatch dev",
+                    file("actions")
                 ),
             ),
             PartyRole::Gate => (

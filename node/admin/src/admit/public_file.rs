@@ -40,7 +40,7 @@ pub(super) fn of(
             gates.filter(|it| it.created_at < gate.created_at).count() as u64,
         ),
         None => (
-            change::repositories(rules).into_iter().collect(),
+            rules.repositories_among(&change::repositories(rules)),
             node.map_or(0, |it| it.node_id.0),
         ),
     };
@@ -54,6 +54,9 @@ pub(super) fn of(
         pins,
         repositories: repositories.iter().map(ToString::to_string).collect(),
         number,
+        effector_port: repositories
+            .first()
+            .and_then(|it| rules.effector_address(it)?.rsplit_once(':')?.1.parse().ok()),
     })
 }
 

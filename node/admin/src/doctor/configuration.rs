@@ -104,7 +104,7 @@ static KINDS: [Kind; 7] = [
     Kind {
         file: "gate.toml",
         service: None,
-        reload: Some("systemctl reload 'redlatch-gate@*' 'redlatch-relay*'"),
+        reload: Some("systemctl reload 'redlatch-gate@*' 'redlatch-relay*' 'redlatch-effector*'"),
         data: "state",
         roles: &[Role::Gate],
         calls: &[

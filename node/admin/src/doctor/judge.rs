@@ -259,8 +259,7 @@ fn readiness(facts: &HostFacts) -> Vec<Trouble> {
             let what = format!(
                 "`redlatch gate watch` or `gate relay` does not run, or does not answer: {why}"
             );
-            let next =
-                "start the unit redlatch-gate@ of this repository, or redlatch-relay for a forge";
+            let next = "start the unit redlatch-gate@ of this repository, redlatch-relay for a forge, or redlatch-effector";
             vec![trouble(facts, Severity::Broken, what, next)]
         }
         (Some(Readiness::Page(page)), _) => page

@@ -44,6 +44,9 @@ pub(crate) struct AdmissionFileV1 {
     /// See [`Surroundings::number`].
     #[n(7)]
     pub(crate) number: u64,
+    /// See [`Surroundings::effector_port`].
+    #[n(8)]
+    pub(crate) effector_port: Option<u16>,
 }
 
 /// A file whose genesis and roster are proven.
@@ -93,6 +96,7 @@ impl AdmissionFile {
             repositories: &record.repositories,
             plan: None,
             number: record.number,
+            effector_port: record.effector_port,
             node_ports: [
                 port_of(&admission.peer_address).unwrap_or(port::NODE_PEERS),
                 port_of(&admission.address).unwrap_or(port::NODE_CLIENTS),

@@ -33,6 +33,9 @@ use super::{certificates, genesis};
 use crate::found::init::stops;
 use crate::found::init::verifiers::{self, Candidates, GitHost};
 
+/// The file beside `gate.toml` that makes a gate an effector.
+pub(crate) const EFFECTOR_FILE: &str = "effector.toml";
+
 /// Pinned public keys of all seats: the section `[tls.pins]`.
 pub(crate) type Pins = BTreeMap<String, Vec<String>>;
 
@@ -227,6 +230,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) number: u64,
     /// The ports of a node: for other nodes, and for clients.
     pub(crate) node_ports: [u16; 2],
+    /// The port of a gate that is an effector.
+    pub(crate) effector_port: Option<u16>,
 }
 
 impl Surroundings<'_> {
@@ -243,6 +248,7 @@ impl Surroundings<'_> {
             plan: Some(&bundle.plan),
             number: 0,
             node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
+            effector_port: None,
         })
     }
 }
@@ -340,10 +346,20 @@ fn print_gate(
         .diagnostics
         .unwrap_or((Ipv4Addr::LOCALHOST, port).into());
     let gate = gate(client, candidates(around, host)?.repository, diagnostics);
-    Ok(vec![
+    let mut printed = vec![
         ("client.toml", text),
         ("gate.toml", with_checksum(&config::print(&gate)?)),
-    ])
+    ];
+    if let Some(port) = around.effector_port {
+        let listen = SocketAddr::new(host.listen, port);
+        printed.push((
+            EFFECTOR_FILE,
+            with_checksum(&format!(
+                "listen = \"{listen}\"\nactions = \"./actions\"\ncredentials = \"./credentials\"\n"
+            )),
+        ));
+    }
+    Ok(printed)
 }
 
 /// The files of a runner: for the tool, and for the service.

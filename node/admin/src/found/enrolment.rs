@@ -39,6 +39,8 @@ pub(crate) enum PartyRole {
     Sentinel,
     Actuator,
     Agent,
+    // An effector is the gate of its realm.
+    #[value(alias = "effector")]
     Gate,
     Runner,
     Operator,

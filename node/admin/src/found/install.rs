@@ -329,6 +329,9 @@ impl<'a> Installation<'a> {
         if let Some(address) = known {
             return Ok(address);
         }
+        if matches!(self.public, PublicFile::Admission(it) if it.record.effector_port.is_some()) {
+            return Ok(Ipv4Addr::UNSPECIFIED.into());
+        }
         if !self.party.role.has_seat() || self.is_renewal && !self.arguments.has_settings() {
             return Ok(Ipv4Addr::LOCALHOST.into());
         }
@@ -442,6 +445,12 @@ impl<'a> Installation<'a> {
     fn next_step_after_admission(&self, file: &AdmissionFile) -> String {
         let (folder, role) = (self.folder.display(), self.party.role);
         match role {
+            PartyRole::Gate if file.record.effector_port.is_some() => match self.is_renewal {
+                true => "systemctl reload redlatch-effector".to_owned(),
+                false => format!(
+                    "put definitions in {folder}/actions, and credentials in {folder}/credentials; then: systemctl enable --now redlatch-effector"
+                ),
+            },
             PartyRole::Gate if self.is_renewal => {
                 "systemctl reload 'redlatch-gate@*' 'redlatch-relay*'".to_owned()
             }

@@ -52,6 +52,8 @@ pub enum EventView {
         r#ref: Option<String>,
         old: Option<String>,
         new: Option<String>,
+        /// A guarded call: its action, arguments, inputs and definition.
+        call: Option<String>,
         event_id: String,
         expires_at: String,
     },
@@ -92,6 +94,12 @@ pub enum EventView {
         transaction: String,
         outcome: String,
         head: String,
+        /// The executor's reason.
+        #[serde(default)]
+        detail: String,
+        /// Only for a guarded call whose program the effector has seen end.
+        exit_code: Option<u32>,
+        output_digest: Option<String>,
     },
     EffectWithheld {
         transaction: String,

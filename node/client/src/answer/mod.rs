@@ -15,6 +15,7 @@
 
 mod backup;
 mod bench;
+mod call;
 mod chaos;
 mod check;
 mod cluster;
@@ -43,6 +44,7 @@ pub use bench::{
     Bench, ComparedRow, ComparedRows, ComparedRun, Comparison, DecisionTimes, GrowthPoint,
     GrowthReport, Machine, RecoveryTimes,
 };
+pub use call::{Actions, Called, CheckedActions, DefinedAction};
 pub use chaos::{
     ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport,
 };
@@ -131,6 +133,7 @@ macro_rules! answers {
 }
 
 answers![
+    Actions,
     Admitted,
     AppliedAct,
     Approved,
@@ -139,7 +142,9 @@ answers![
     ComparedRows,
     Comparison,
     Bench,
+    Called,
     ChaosReport,
+    CheckedActions,
     CheckLog,
     CommitChecks,
     Claimed,

@@ -397,6 +397,10 @@ structures! {
     Diagnosis { folder, healthy, troubles, peers }
     Trouble { severity, place, what, next }
     AskedPeer { name, address, answered, build_id, clock_skew_ms }
+    Actions { actions, unanswered }
+    DefinedAction { action, realm, about, resource, arguments, inputs }
+    Called { intent, state, decided_by, detail, exit_code, output_digest, output }
+    CheckedActions { checked }
     AskedVerifier { name, note }
     IssuedCertificates { certificates }
     IssuedCertificate { party, fingerprint, file }
@@ -413,7 +417,7 @@ variants! {
     Ticked { tick, state_time, readings }
     QuorumKeyActivated { key_epoch, group_key, public_key_package }
     Frozen {
-        intent, frozen_at, caller, executor, action, variant, resource, repository, r#ref, old, new, event_id,
+        intent, frozen_at, caller, executor, action, variant, resource, repository, r#ref, old, new, call, event_id,
         expires_at
     }
     Authorized { intent, capability, label, votes }
@@ -422,7 +426,7 @@ variants! {
     Aborted { transaction, intent, reason }
     Withdrawn { intent, caller, event_id }
     EffectClaimed { transaction, marker, effect_key }
-    EffectReported { transaction, outcome, head }
+    EffectReported { transaction, outcome, head, detail, exit_code, output_digest }
     EffectWithheld { transaction, marker }
     RedLatched { latch, outbox_epoch, chain, latched_at, ground }
     RedChained { outbox_epoch, root }
@@ -526,7 +530,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 70, "{visited:?}");
+    assert_eq!(visited.len(), 73, "{visited:?}");
 }
 
 #[test]

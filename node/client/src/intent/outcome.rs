@@ -239,6 +239,9 @@ impl IntentOutcome {
             IntentOutcome::Committed(_) if intent.payload.land().is_some() => {
                 Some(format!("redlatch land … --intent {digest}"))
             }
+            IntentOutcome::Committed(_) if intent.payload.call().is_some() => {
+                Some(format!("redlatch effect wait {digest}"))
+            }
             IntentOutcome::Committed(_) if intent.action.is_external() => {
                 Some(format!("redlatch effect claim --once {digest}"))
             }
@@ -247,12 +250,10 @@ impl IntentOutcome {
             IntentOutcome::Ended(OutcomeKind::OutcomeUnknown, _) => {
                 let id = transaction.map(ToString::to_string).unwrap_or_default();
                 Some(format!(
-                    "check the resource, then report the result: redlatch propose resolve {id} done"
+                    "check the resource, then report `done` or `failed`: redlatch propose resolve {id} done"
                 ))
             }
-            IntentOutcome::Ended(OutcomeKind::Failed, _) => {
-                Some("propose the action again".to_owned())
-            }
+            IntentOutcome::Ended(OutcomeKind::Failed, _) => Some(after_failure(intent).to_owned()),
             IntentOutcome::Undoing(Some(OutcomeKind::Failed | OutcomeKind::OutcomeUnknown)) => {
                 Some(
                     "redlatch red show has the reason; resetting the stop reopens the resource"
@@ -322,4 +323,11 @@ fn clause(text: &str) -> String {
     let mut letters = text.trim_end_matches('.').chars();
     let first = letters.next().map(|it| it.to_ascii_lowercase());
     first.into_iter().chain(letters).collect()
+}
+
+fn after_failure(intent: &SovereignActionIntentV1) -> &'static str {
+    match intent.payload.call() {
+        Some(_) => "remove the cause, then make a new call",
+        None => "propose the action again",
+    }
 }

@@ -114,6 +114,8 @@ impl From<&StepFile> for ContractOptions {
 pub(super) struct Caller<'a> {
     pub(super) subject: &'a ClientIdentityV1,
     pub(super) subjects: &'a [ClientIdentityV1],
+    /// The realms of the caller that can be the place of a step.
+    pub(super) places: Vec<Name>,
 }
 
 /// Reads a file.
@@ -336,7 +338,7 @@ impl ContractOptions {
         if let Some(host) = url_host(target.as_str()) {
             return name("place", &host);
         }
-        match &caller.subject.scopes[..] {
+        match &caller.places[..] {
             [only] => Ok(only.clone()),
             _ => Err(usage("place is missing: name the repository or host")),
         }
@@ -457,6 +459,7 @@ mod tests {
         let caller = Caller {
             subject: &subjects[0],
             subjects: &subjects,
+            places: subjects[0].scopes.clone(),
         };
         read(&path)?.brief(&caller)
     }

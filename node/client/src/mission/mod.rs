@@ -208,6 +208,7 @@ async fn built(
             let caller = Caller {
                 subject: &signer.subject,
                 subjects: &rules.subjects,
+                places: rules.repositories_among(&signer.subject.scopes),
             };
             let (_, state) = fetch_live_state(client, mission).await?;
             let contract = it.contract.contract(StepPhase::Work, &caller)?;

@@ -72,6 +72,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
     let caller = Caller {
         subject: &attempt.signer.subject,
         subjects: &rules.subjects,
+        places: rules.repositories_among(&attempt.signer.subject.scopes),
     };
     let brief = file.brief(&caller)?;
     let answered = |mission, head, result, next| Answered {
@@ -280,7 +281,9 @@ pub(super) fn check_provers(
     let mut judges = founders.map(|it| &it.subject_id).chain(contacts);
     let owner = person(agent);
     let text = match contract.method {
-        ProofMethod::Landing if !serves_place(ActorKind::Gate) => {
+        ProofMethod::Landing
+            if !serves_place(ActorKind::Gate) || rules.effector_address(place).is_some() =>
+        {
             format!("no gate is enrolled for {place}, so nothing can land there")
         }
         ProofMethod::Command if !serves_place(ActorKind::Runner) => {

@@ -9,8 +9,8 @@ use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::text::pasted_id;
 use redlatch_types::records::{
-    ActionClass, ConstitutionV1, Mode, PolicyClauseV1, RelyingPartyV1, ResourceScope, RiskClass,
-    Text,
+    ActionClass, CALLS, ConstitutionV1, Mode, PolicyClauseV1, RelyingPartyV1, ResourceScope,
+    RiskClass, Text,
 };
 use redlatch_types::{Digest, Name, PublicKey};
 use serde::{Deserialize, Serialize};
@@ -41,6 +41,9 @@ struct Edited {
     /// Refs on which only missions land, as realm:path-prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     mission_refs: Vec<String>,
+    /// Resources whose effects only persons decide, as realm:path-prefix.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    reserved_resources: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     relying_parties: Vec<RelyingParty>,
     #[serde(default)]
@@ -101,6 +104,32 @@ pub(super) fn edited(
     if (&next.checks, &next.protections) != (&current.checks, &current.protections) {
         in_force.check_admission_level("a named check or a choice of protected refs")?;
     }
+    for scope in next
+        .reserved_resources
+        .iter()
+        .filter(|it| !current.reserved_resources.contains(it))
+    {
+        in_force.check_admission_level("a reserved resource")?;
+        let (prefix, is_of_effector) = (
+            scope.ref_prefix.as_str(),
+            in_force.effector_address(&scope.repository).is_some(),
+        );
+        if prefix.starts_with("refs/")
+            || prefix.contains('*')
+            || is_of_effector && !prefix.starts_with(CALLS)
+        {
+            return Err(usage(format!(
+                "reserved_resources: {} would reserve nothing: write a prefix such as ops:calls/npm/",
+                parse::written(scope)
+            )));
+        }
+        if !is_of_effector {
+            reporter.notice(format!(
+                "warning: reserved_resources: no effector has the realm {}",
+                scope.repository
+            ));
+        }
+    }
     super::check::check_usable(&next.checks, in_force).map_err(usage)?;
     // A prefix that is already in force must not block another amendment.
     let known = flaws(current);
@@ -158,6 +187,7 @@ impl Edited {
                 .map(RelyingParty::of)
                 .collect(),
             mission_refs: scopes_of(&constitution.mission_refs),
+            reserved_resources: scopes_of(&constitution.reserved_resources),
             checks: constitution.checks.iter().map(Check::of).collect(),
             protections: constitution
                 .protections
@@ -189,6 +219,8 @@ impl Edited {
         next.relying_parties = relying_parties.collect::<Result<_, _>>()?;
         let mission_refs = self.mission_refs.iter().map(|it| parse::scope(it));
         next.mission_refs = mission_refs.collect::<Result<_, _>>()?;
+        let reserved = self.reserved_resources.iter().map(|it| parse::scope(it));
+        next.reserved_resources = reserved.collect::<Result<_, _>>()?;
         next.checks = self
             .checks
             .iter()

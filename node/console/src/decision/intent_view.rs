@@ -9,7 +9,7 @@ use redlatch_journal::summary::summary;
 use redlatch_proto::v1;
 use redlatch_terminal::{output, screen};
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AuthorityVariant, ConstitutionV1, RollbackPlan,
+    ActionPayload, AmendPayload, AuthorityVariant, CallPayload, ConstitutionV1, RollbackPlan,
     SovereignActionIntentV1,
 };
 use redlatch_types::{Digest, IntentDigest};
@@ -39,6 +39,7 @@ pub(super) async fn page_of(
         ActionPayload::AdoptHead(moved) if !moved.new.0.is_empty() => {
             change_view::section(context, &intent, moved).await
         }
+        ActionPayload::Call(payload) => call(&client, payload).await,
         ActionPayload::ConstitutionAmend(_) => {
             let in_force = client.in_force().await?;
             (amendment(&intent, &digest, &in_force.constitution), true)
@@ -84,6 +85,21 @@ pub(super) async fn page_of(
     Ok(page(context, &title, body))
 }
 
+/// What belongs to a call, and whether the person can read it.
+async fn call(client: &Client, payload: &CallPayload) -> (Markup, bool) {
+    let texts = client.call_preview(payload).await;
+    let shown = html! {
+        @match &texts {
+            Ok(texts) => @for (title, text) in texts {
+                h2 { (escape::value(title)) }
+                pre.call { @for line in text.lines() { (escape::line(line)) "\n" } }
+            },
+            Err(failure) => p.warning #unreadable { "Cannot show what this call does: " (escape::value(&failure.text)) },
+        }
+    };
+    (shown, texts.is_ok())
+}
+
 /// The intent among those that are not over, with the persons who have answered. `None` if no node lists it.
 async fn live_intent(client: &Client, digest: IntentDigest) -> Option<v1::LiveIntent> {
     let listed = client.ask(async |left| client.nodes.intents(left).await);
@@ -107,7 +123,8 @@ fn undoing(intent: &SovereignActionIntentV1) -> String {
         (false, _) => {
             "not by a stop: persons have to approve another change that undoes it".to_owned()
         }
-        (true, RollbackPlan::MoveRefBack) => format!(
+        (true, _) if intent.payload.call().is_some() => "not by a stop: it only prevents the start, or interrupts the program if the definition says so".to_owned(),
+(true, RollbackPlan::MoveRefBack) => format!(
             "a stop with rollback lets {executor} move the branch back; if the branch has moved since, it is frozen, \
              and persons decide"
         ),

@@ -9,8 +9,8 @@ The operations that `redlatch mcp` offers as tools, and `redlatch serve` as `POS
 agent](../guides/agents.md) explains their answers, and `redlatch serve --openapi` prints the schemas. This page is
 generated from `node/door/src/catalog.rs`.
 
-An operation *reads*, *records* something in the journal, *proposes* an action that others decide, or *continues* such a
-proposal.
+An operation *reads*, *records* something in the journal, *proposes* an action that others decide, *calls* an
+effector after such a decision, or *continues* a proposal.
 ";
 
 fn kind(schema: &Value) -> String {

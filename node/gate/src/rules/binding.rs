@@ -4,7 +4,9 @@
 //! is decided and committed.
 
 use redlatch_types::checkpoint::Origin;
-use redlatch_types::records::{CommitMarkerV1, EffectClaimV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{
+    CallPayload, CommitMarkerV1, EffectClaimV1, SovereignActionIntentV1, SwapPayload, Text,
+};
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, OrganismId, SubjectId};
 
 use super::token::{AcceptedMove, Token};
@@ -93,6 +95,52 @@ pub fn bind(
         claim,
         accepted_move,
     })
+}
+
+/// Like [`bind`], for a call that this gate executes. The claim gets the key `effect_key`.
+///
+/// # Errors
+/// [`Refused::IntentMismatch`] if the intent is no such call, or the marker is not its own.
+pub(crate) fn bind_call<'a>(
+    identity: &GateIdentity,
+    asked: IntentDigest,
+    intent: &'a SovereignActionIntentV1,
+    (origin, marker): (&Origin, &CommitMarkerV1),
+    effect_key: Digest,
+) -> Result<(Permit, &'a CallPayload), Refused> {
+    let payload = intent.payload.call().ok_or(Refused::IntentMismatch)?;
+    let SwapPayload { resource, old, new } = payload.swap.clone();
+    let same = origin.organism == identity.organism
+        && intent.digest() == asked
+        && marker.intent_digest == asked
+        && resource.realm == identity.repository
+        && intent.executor_subject_id_optional.as_ref() == Some(&identity.subject);
+    let token = Token {
+        history: origin.history,
+        marker: marker.marker,
+    };
+    let permit = Permit {
+        wanted: Move {
+            reference: resource.path,
+            old: old.clone(),
+            new: new.clone(),
+        },
+        intent: asked,
+        claim: EffectClaimV1 {
+            transaction_id: marker.transaction_id,
+            marker: marker.marker,
+            resource_id: intent.payload.resource().id(),
+            effect_key,
+        },
+        accepted_move: AcceptedMove {
+            token,
+            intent: asked,
+            old,
+            new,
+        },
+    };
+    same.then_some((permit, payload))
+        .ok_or(Refused::IntentMismatch)
 }
 
 /// Returns the idempotency key of an effect. It depends on the marker alone, so every attempt has

@@ -21,6 +21,7 @@ use minicbor::{Decode, Encode};
 use super::admission::AdmissionV1;
 use super::base::{ActionClass, Mode, Text, Tier};
 use super::bundled::{AdmitPayload, RenewalPayload, RepositoryPayload, RestorationPayload};
+use super::call::CallPayload;
 use super::effect::OutcomeKind;
 use super::genesis::ClientIdentityV1;
 use super::governance::{AutonomyGrantV1, ConstitutionV1, ResourceScope};
@@ -84,6 +85,9 @@ pub enum ActionPayload {
     /// Accept that a ref has moved without its gate, from `old` to `new`. `new` is empty if the ref is gone.
     #[n(15)]
     AdoptHead(#[n(0)] LandPayload),
+    /// Let an effector run one of its actions.
+    #[n(16)]
+    Call(#[n(0)] Box<CallPayload>),
 }
 
 /// Payload of `land`: moves one ref from `old` to `new`.
@@ -384,7 +388,9 @@ impl ActionPayload {
             ActionPayload::SubjectChange(_) => ActionClass::SubjectChange,
             ActionPayload::KeyChange(_) => ActionClass::KeyChange,
             ActionPayload::VerifierSetChange(_) => ActionClass::VerifierSetChange,
-            ActionPayload::ExternalEffect(_) => ActionClass::ExternalEffect,
+            ActionPayload::ExternalEffect(_) | ActionPayload::Call(_) => {
+                ActionClass::ExternalEffect
+            }
             ActionPayload::AdoptHead(_) | ActionPayload::ResolveEffect(_) => {
                 ActionClass::ResolveEffect
             }
@@ -400,6 +406,7 @@ impl ActionPayload {
             | ActionPayload::BlockRatify(swap)
             | ActionPayload::BlockArchive(swap)
             | ActionPayload::ExternalEffect(swap) => ResourceRef::External(swap.resource.clone()),
+            ActionPayload::Call(it) => ResourceRef::External(it.swap.resource.clone()),
             ActionPayload::ConstitutionAmend(_) => organism("constitution"),
             ActionPayload::ModeActivate(_) => organism("mode"),
             ActionPayload::GrantChange(_) => organism("grants"),
@@ -428,6 +435,7 @@ impl ActionPayload {
             | ActionPayload::BlockRatify(swap)
             | ActionPayload::BlockArchive(swap)
             | ActionPayload::ExternalEffect(swap) => Some((&swap.old, &swap.new)),
+            ActionPayload::Call(it) => Some((&it.swap.old, &it.swap.new)),
             ActionPayload::ConstitutionAmend(..)
             | ActionPayload::ModeActivate(..)
             | ActionPayload::GrantChange(..)
@@ -466,6 +474,7 @@ impl ActionPayload {
             | ActionPayload::KeyChange(..)
             | ActionPayload::VerifierSetChange(..)
             | ActionPayload::ExternalEffect(..)
+            | ActionPayload::Call(..)
             | ActionPayload::AdoptHead(..)
             | ActionPayload::ResolveEffect(..) => 0,
         }

@@ -212,6 +212,7 @@ impl ActionPayload {
             | ActionPayload::BlockArchive(_)
             | ActionPayload::KeyChange(_)
             | ActionPayload::ExternalEffect(_)
+            | ActionPayload::Call(_)
             | ActionPayload::ResolveEffect(_) => false,
         }
     }

@@ -6,6 +6,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::{Text, words};
+use super::call::CallResultV1;
 use crate::bytes::{Bytes, Digest};
 use crate::ids::{MarkerNumber, ResourceId, TransactionId};
 
@@ -63,4 +64,7 @@ pub struct EffectOutcomeV1 {
     /// Details for people.
     #[n(5)]
     pub detail: Text,
+    /// What the program of a call has left, if the effector has seen it end.
+    #[n(6)]
+    pub result_optional: Option<CallResultV1>,
 }

@@ -160,6 +160,10 @@ pub struct ConstitutionV1 {
     #[n(19)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub protections: Vec<ProtectionV1>,
+    /// Resources whose effects persons decide, whatever a grant says. Not encoded if empty.
+    #[n(20)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub reserved_resources: Vec<ResourceScope>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one
@@ -176,10 +180,11 @@ pub struct RelyingPartyV1 {
 }
 
 impl ConstitutionV1 {
-    /// Whether an action changes the checks or the protected refs. Persons decide it in every mode.
+    /// Whether an action changes the checks, the protected refs or the reserved resources. Persons decide it in every mode.
     pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
         matches!(payload, ActionPayload::ConstitutionAmend(it)
-            if it.constitution.checks != self.checks || it.constitution.protections != self.protections)
+            if it.constitution.checks != self.checks || it.constitution.protections != self.protections
+                || it.constitution.reserved_resources != self.reserved_resources)
     }
 
     /// The checks that a landing on this ref must pass.

@@ -375,7 +375,12 @@ structs! {
         budget, idempotency_key, capability_kind
     }
     EffectClaimV1 { transaction_id, marker, resource_id, effect_key }
-    EffectOutcomeV1 { transaction_id, marker, claim_digest, outcome, observed_head, detail }
+    EffectOutcomeV1 { transaction_id, marker, claim_digest, outcome, observed_head, detail, result_optional }
+    CallV1 { action, definition_digest, arguments, inputs }
+    CallArgumentV1 { name, value }
+    CallInputV1 { name, digest, bytes }
+    CallPayload { swap, call }
+    CallResultV1 { exit_code_optional, output_digest }
     FindingV1 { evaluator, verdict, sentences }
     FindingsV1 { intent_digest, verifier_id, findings }
     BootClaimV1 { verifier_id, generation, boot, key_epoch }
@@ -411,7 +416,7 @@ structs! {
         allowed_autonomy_modes, objectives_non_goals, budgets_risk_actions_digest,
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
-        webauthn_origins, relying_parties, mission_refs, checks, protections
+        webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources
     }
     RelyingPartyV1 { rp_id, origins }
     IndependenceSpecV1 {
@@ -606,6 +611,7 @@ enums! {
         Land(_), ReleasePromote(_), ConstitutionAmend(_), ModeActivate(_), GrantChange(_),
         RosterChange(_), ResetFrozen(_), BlockRatify(_), BlockArchive(_), SubjectChange(_),
         KeyChange(_), VerifierSetChange(_), ExternalEffect(_), ResolveEffect(_), AdoptHead(_),
+        Call(_),
     }
     GrantPayload { Promote(_), Demote(_, _), Revoke(_), Renew(_), Restore(_), }
     RosterPayload { Join(_), Promote(_), Remove(_), Readmit(_, _), }

@@ -336,3 +336,51 @@ fn a_head_of_any_length_is_text() {
     let case = changed_case(&[], &[1; 20], vec![], long);
     assert!(permits("context has new", &case));
 }
+
+#[test]
+fn policies_and_other_evaluators_see_a_call_itself() {
+    use redlatch_types::records::{
+        CallArgumentV1, CallInputV1, CallPayload, CallV1, ExternalResource, Text,
+    };
+
+    let call = CallV1 {
+        action: "publish".parse().expect("a name"),
+        definition_digest: Digest::ZERO,
+        arguments: vec![CallArgumentV1 {
+            name: Text::lossy("tag"),
+            value: Text::lossy("next"),
+        }],
+        inputs: vec![CallInputV1 {
+            name: Text::lossy("package"),
+            digest: Digest::ZERO,
+            bytes: 1,
+        }],
+    };
+    let resource = ExternalResource {
+        realm: "ops".parse().expect("a name"),
+        path: Text::lossy("calls/npm"),
+    };
+    let payload = ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
+    let called = changed_case(&[1; 20], &[2; 20], vec![], |it, _| {
+        (it.action, it.payload) = (payload.class(), payload.clone())
+    });
+    let has = |kind: &str, name: &str, pattern: &str| {
+        let values = format!("context.call.{kind}");
+        format!(
+            r#"context has call && context.call.name == "publish" && {values}.hasTag("{name}") && {values}.getTag("{name}") like "{pattern}""#
+        )
+    };
+    assert!(
+        permits(&has("arguments", "tag", "next"), &called)
+            && permits(&has("inputs", "package", "00*"), &called)
+    );
+    assert!(
+        !permits(&has("arguments", "tag", "latest"), &called)
+            && !permits(&has("arguments", "tag", "next"), &case())
+    );
+    let document = crate::evaluate::document::of(&called);
+    assert_eq!(
+        document["intent"]["payload"]["call"]["arguments"][0]["value"],
+        "next"
+    );
+}

@@ -255,7 +255,8 @@ fn changes(
         | ActionPayload::ReleasePromote(_)
         | ActionPayload::BlockRatify(_)
         | ActionPayload::BlockArchive(_)
-        | ActionPayload::ExternalEffect(_) => return Err(Refusal::WrongState),
+        | ActionPayload::ExternalEffect(_)
+        | ActionPayload::Call(_) => return Err(Refusal::WrongState),
     })
 }
 

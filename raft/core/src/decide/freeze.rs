@@ -77,8 +77,8 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     Ok((vec![event], Accepted::Frozen(digest)))
 }
 
-/// Says who decides. A proposer can ask for persons only where no grant reaches the landing, so no
-/// proposer picks its judge.
+/// Says who decides. Persons decide a call, or a landing for which the proposer asks them, only where no grant reaches
+/// it. So no proposer picks its judge.
 fn with_authority(
     state: &Authority,
     governance: &Governance,
@@ -87,31 +87,37 @@ fn with_authority(
     classified: Classification,
 ) -> Result<Classification, Refusal> {
     let (payload, now) = (&proposal.payload, state.clock.state_time);
+    let is_reserved = governance.constitution.reserves(payload);
+    let for_persons = Classification {
+        variant: AuthorityVariant::Human,
+        ..classified
+    };
+    let unless_reached = || {
+        let is_reached = governance.grants.values().any(|stored| {
+            let grant = &stored.grant;
+            let mut users = grant.delegate_subject_ids.iter().chain([&grant.subject_id]);
+            users.any(|it| *it == caller.subject_id)
+                && covers(governance, grant, payload, &classified)
+                && now < grant.expires_at
+                && stored.left(now) > 0
+        });
+        require(!is_reached, Refusal::WrongVariant, Bug::AgentPicksItsJudge)
+            .map(|()| for_persons.clone())
+    };
     match (proposal.asks_persons_optional, proposal.applicable_grant_id) {
+        (None, None) if is_reserved => Ok(for_persons),
+        (None, None) if payload.call().is_some() => unless_reached(),
         (None, None) => Ok(classified.without_grant(payload.class())),
         (None, Some(_))
-            if !payload.needs_persons()
+            if !is_reserved
+                && !payload.needs_persons()
                 && !governance.constitution.gets_other_checks_by(payload)
                 && !bundled::sets_listed_runner(governance, payload)
                 && !bundled::rotates_admitted_subject(governance, payload) =>
         {
             Ok(classified)
         }
-        (Some(true), None) if payload.land().is_some() => {
-            let is_reached = governance.grants.values().any(|stored| {
-                let grant = &stored.grant;
-                let mut users = grant.delegate_subject_ids.iter().chain([&grant.subject_id]);
-                users.any(|it| *it == caller.subject_id)
-                    && covers(governance, grant, payload, &classified)
-                    && now < grant.expires_at
-                    && stored.left(now) > 0
-            });
-            require(!is_reached, Refusal::WrongVariant, Bug::AgentPicksItsJudge)?;
-            Ok(Classification {
-                variant: AuthorityVariant::Human,
-                ..classified
-            })
-        }
+        (Some(true), None) if payload.land().is_some() => unless_reached(),
         _ => Err(Refusal::WrongVariant),
     }
 }

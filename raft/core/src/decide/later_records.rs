@@ -5,7 +5,7 @@
 //! feature level of their fields this build must not write one either.
 
 use redlatch_types::Refusal;
-use redlatch_types::limits::{CHECK_LEVEL, FORGE_LEVEL};
+use redlatch_types::limits::{CALL_LEVEL, CHECK_LEVEL, FORGE_LEVEL};
 use redlatch_types::records::{
     ActionPayload, AutonomyGrantV1, ConstitutionV1, GenesisV1, GrantPayload, HumanKeyV1,
     KeyPayload, MissionActV1, ProposalV1, RollbackPlan, RootActV1, RosterV1, RunnerEvidence,
@@ -43,6 +43,10 @@ fn first_level(command: &Command) -> Option<u64> {
         }
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
+        Command::ReportOutcome(it) if it.record().result_optional.is_some() => Some(CALL_LEVEL),
+        Command::FreezeIntent(freeze) if is_of_call_level(&freeze.payload.payload) => {
+            Some(CALL_LEVEL)
+        }
         Command::FreezeIntent(freeze) if is_of_forge_level(&freeze.payload) => Some(FORGE_LEVEL),
         Command::AdvanceRoster(_) => Some(ADMISSION_LEVEL),
         Command::FreezeIntent(freeze) if is_of_admission_level(&freeze.payload) => {
@@ -111,6 +115,11 @@ fn is_of_forge_level(proposal: &ProposalV1) -> bool {
         || proposal.rollback == RollbackPlan::Revert
 }
 
+fn is_of_call_level(payload: &ActionPayload) -> bool {
+    payload.call().is_some()
+        || matches!(payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.reserved_resources.is_empty())
+}
+
 fn is_of_admission_level(proposal: &ProposalV1) -> bool {
     let has_later_grant = matches!(&proposal.payload, ActionPayload::GrantChange(change)
 if matches!(&**change, GrantPayload::Promote(it) if is_later_grant(&it.grant)));
@@ -155,6 +164,7 @@ fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
         | ActionPayload::SubjectChange(..)
         | ActionPayload::VerifierSetChange(..)
         | ActionPayload::ExternalEffect(..)
+        | ActionPayload::Call(..)
         | ActionPayload::AdoptHead(..)
         | ActionPayload::ResolveEffect(..) => None,
     }
@@ -186,6 +196,9 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
         return false;
     }
     if genesis.feature_level < FORGE_LEVEL && !genesis.constitution.protections.is_empty() {
+        return false;
+    }
+    if genesis.feature_level < CALL_LEVEL && !genesis.constitution.reserved_resources.is_empty() {
         return false;
     }
     if genesis.feature_level < MISSION_LEVEL && !genesis.constitution.mission_refs.is_empty() {

@@ -17,7 +17,7 @@ use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
 
 use super::deciders::{OrganismAfter, can_hold_keys};
-use super::{bundled, governance, require, rollback, roster, terms};
+use super::{bundled, ensure, governance, require, rollback, roster, terms};
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
 use crate::evolve::evolve;
 use crate::planted::Bug;
@@ -38,6 +38,10 @@ pub(super) fn check_payload(
         | ActionPayload::BlockRatify(swap)
         | ActionPayload::BlockArchive(swap)
         | ActionPayload::ExternalEffect(swap) => return check_swap(swap),
+        ActionPayload::Call(it) => {
+            ensure(it.is_valid(), Refusal::UnlandableCandidate)?;
+            return check_swap(&it.swap);
+        }
         ActionPayload::ConstitutionAmend(amend) => {
             let next = &amend.constitution;
             terms::amendment_holds(governance, next)

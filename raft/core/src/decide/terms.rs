@@ -72,6 +72,7 @@ pub(super) fn constitution_holds(
         && constitution.policy_clauses.len() <= POLICY_CLAUSES_MAX
         && constitution.policy_clauses.iter().all(clause_holds)
         && constitution.mission_refs.len() <= SCOPES_MAX
+        && constitution.reserved_resources.len() <= SCOPES_MAX
         && checks_hold(&constitution.checks)
         && protections_hold(&constitution.protections)
 }

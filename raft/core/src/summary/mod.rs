@@ -123,6 +123,7 @@ pub fn what(payload: &ActionPayload) -> String {
             head(&moved.old),
             head(&moved.new)
         ),
+        ActionPayload::Call(it) => format!("run the action {}", it.call.action),
         ActionPayload::ResolveEffect(resolve) => format!(
             "the effect of {} is {}, head {}",
             resolve.transaction_id,
@@ -230,6 +231,12 @@ fn subject_change(change: &SubjectPayload) -> String {
             }
             text
         }
+        SubjectPayload::AddRepository(it) if it.repository.effector_address().is_some() => format!(
+            "add realm {} with effector {}{}",
+            it.repository.name,
+            it.gate.subject_id,
+            to_compare(it.gate.admission_optional.as_deref())
+        ),
         SubjectPayload::AddRepository(it) => format!(
             "add repository {} with gate {}{}",
             it.repository.name,

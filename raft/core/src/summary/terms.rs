@@ -6,7 +6,7 @@
 use std::fmt::Display;
 
 use redlatch_types::records::{
-    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, CheckV1,
+    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, CallV1, CheckV1,
     ClientIdentityV1, ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1,
     KeyPayload, ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, ProtectionV1,
     RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1,
@@ -48,6 +48,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
             RosterPayload::Promote(_) | RosterPayload::Remove(_) => Vec::new(),
         },
         ActionPayload::VerifierSetChange(set) => set.iter().flat_map(verifier).collect(),
+        ActionPayload::Call(it) => call(&it.call),
         ActionPayload::Land(_)
         | ActionPayload::ReleasePromote(_)
         | ActionPayload::BlockRatify(_)
@@ -81,6 +82,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         mission_refs,
         checks,
         protections,
+        reserved_resources,
     } = it;
     let ends = expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339);
     let mut terms = vec![
@@ -109,9 +111,35 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     if !mission_refs.is_empty() {
         terms.push(term("only missions land on", scopes(mission_refs)));
     }
+    if !reserved_resources.is_empty() {
+        terms.push(term("only persons decide on", scopes(reserved_resources)));
+    }
     terms.extend(checks.iter().flat_map(check));
     terms.extend(protections.iter().flat_map(protection));
     terms
+}
+
+fn call(it: &CallV1) -> Vec<Term> {
+    // The first lines of the summary name the action.
+    let CallV1 {
+        action: _,
+        definition_digest,
+        arguments,
+        inputs,
+    } = it;
+    let arguments = arguments
+        .iter()
+        .map(|it| term("argument", format!("{} = {}", it.name, it.value)));
+    let inputs = inputs.iter().map(|it| {
+        term(
+            "input",
+            format!("{}, {} bytes, SHA-256 {}", it.name, it.bytes, it.digest),
+        )
+    });
+    arguments
+        .chain(inputs)
+        .chain([term("definition", definition_digest)])
+        .collect()
 }
 
 fn protection(it: &ProtectionV1) -> Vec<Term> {

@@ -428,6 +428,7 @@ impl Composer {
             }
             .clone(),
             detail: Text::default(),
+            result_optional: None,
         };
         let sealed = Envelope::seal(state.scope()?, &key(GATE), &record);
         Some(RawCommand::ReportOutcome(sealed))

@@ -612,6 +612,7 @@ impl World {
             outcome,
             observed_head: Bytes(vec![head; 20]),
             detail: Text::default(),
+            result_optional: None,
         };
         RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(GATE), &record))
     }
@@ -630,6 +631,7 @@ impl World {
             outcome,
             observed_head: head.clone(),
             detail: Text::default(),
+            result_optional: None,
         };
         RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(signer), &record))
     }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use redlatch_client::config::is_unset;
 use redlatch_link::transport::Tls;
-use redlatch_types::records::{GenesisV1, ORGANISM_REALM};
+use redlatch_types::records::{CALLS, GenesisV1, ORGANISM_REALM};
 use redlatch_types::sentinel_rules::EVERY_ADDED;
 use serde::Serialize;
 
@@ -86,13 +86,15 @@ pub(crate) fn own_resources() -> [String; 8] {
     OWN_PARTS.map(|part| format!("{ORGANISM_REALM}:{part}"))
 }
 
-/// The sentinel's rules that allow every branch and tag of these repositories, and of those that persons add.
+/// The sentinel's rules that allow every branch and tag of these repositories, and of those that persons add. They also allow
+/// the calls of every effector that persons admit.
 pub(crate) fn all_refs<'a>(repositories: impl Iterator<Item = &'a str>) -> Vec<String> {
     let starts = repositories
         .map(|it| format!("{it}:"))
         .chain([EVERY_ADDED.to_owned()]);
     starts
         .flat_map(|it| ["heads", "tags"].map(|kind| format!("{it}refs/{kind}/")))
+        .chain([format!("{EVERY_ADDED}{CALLS}")])
         .collect()
 }
 

@@ -1,0 +1,51 @@
+//! The JSON answers about guarded calls.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// `effect actions`.
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Actions {
+    pub actions: Vec<DefinedAction>,
+    /// Why an effector has not answered, by realm.
+    pub unanswered: BTreeMap<String, String>,
+}
+
+/// An action, as its effector describes it.
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct DefinedAction {
+    pub action: String,
+    pub realm: String,
+    pub about: String,
+    /// As realm:path.
+    pub resource: String,
+    /// What each argument accepts.
+    pub arguments: BTreeMap<String, String>,
+    /// What each input file may be.
+    pub inputs: BTreeMap<String, String>,
+}
+
+/// `effect call` and `effect wait`.
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Called {
+    pub intent: String,
+    /// The state of the intent, in one word.
+    pub state: String,
+    /// `HUMAN`, `POLICY` or `AGENT_QUORUM`.
+    pub decided_by: String,
+    /// The state in a sentence, or the effector's reason for the outcome.
+    pub detail: String,
+    pub exit_code: Option<u32>,
+    /// SHA-256 of the whole output. The receipt of the outcome has it too.
+    pub output_digest: Option<String>,
+    /// What the program has written, with the credentials masked.
+    pub output: Option<String>,
+}
+
+/// `effect serve --check`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct CheckedActions {
+    pub checked: Vec<String>,
+}

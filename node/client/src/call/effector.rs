@@ -1,0 +1,136 @@
+//! The connection to the effector of a realm.
+
+use std::time::Duration;
+
+use redlatch_gate::subjects::fetch_subjects;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::transport::{self, Failed, Link};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_link::{Role, client_type};
+use redlatch_proto::answer::NoAnswer;
+use redlatch_proto::v1;
+use redlatch_proto::v1::effector_client::EffectorClient;
+use redlatch_types::in_force::AdmittedV1;
+use redlatch_types::{Digest, IntentDigest, Name};
+use tonic::{Response, Status};
+
+use crate::client::Client;
+use crate::failure::{Failure, usage};
+use crate::in_force::InForce;
+
+/// How long an effector may be silent. It learns of a newly admitted subject within this time.
+const RETRY_TIME: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// How long one answer may take. A question may carry large inputs.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(super) type Connection = client_type!(v1::effector_client::EffectorClient);
+
+pub(super) struct Effector {
+    pub(super) realm: Name,
+    link: Link,
+}
+
+impl Effector {
+    /// The effector of a realm, not connected yet. A majority of the nodes must show its key.
+    pub(super) async fn of(
+        client: &Client,
+        rules: &InForce,
+        realm: &Name,
+    ) -> Result<Effector, Failure> {
+        let address = rules
+            .effector_address(realm)
+            .ok_or_else(|| usage(&format!("the realm {realm} has no effector")))?;
+        let (name, voters) = (rules.only_gate(realm)?, client.voters()?);
+        let (names, majority) = (
+            voters.iter().map(|(_, name)| *name),
+            client.rosters().roster().majority(),
+        );
+        let agreed = client
+            .ask(async |left| fetch_subjects(&client.nodes, names, majority, left).await)
+            .await;
+        let agreed = agreed.map_err(|_| {
+            Failure::new(
+                ExitCode::Unavailable,
+                "no majority of the nodes lists the effector's key",
+            )
+            .hint("redlatch status names the nodes that are down")
+        })?;
+        let subjects = Vec::from_iter(agreed.subjects.into_values());
+        client
+            .credentials()
+            .directory()
+            .learn_subjects(AdmittedV1::of_all(&subjects));
+        Ok(Effector {
+            realm: realm.clone(),
+            link: client.link("the realm's address", Role::Gate, name.as_str(), address)?,
+        })
+    }
+
+    /// Asks until the effector answers. Every question can be repeated.
+    pub(super) async fn ask<T, F>(&self, question: impl Fn(Connection) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let begun = Monotonic::now();
+        loop {
+            let connection =
+                EffectorClient::with_interceptor(self.link.channel(), self.link.interceptor());
+            let status = match world::timeout(ANSWER_TIMEOUT, question(connection)).await {
+                Ok(Ok(answer)) => return Ok(answer.into_inner()),
+                Ok(Err(status)) => status,
+                Err(late) => Status::deadline_exceeded(late.to_string()),
+            };
+            let failure = self.failure(&status);
+            let may_change = matches!(
+                NoAnswer::of(&status),
+                None | Some(NoAnswer::Unavailable | NoAnswer::Denied)
+            );
+            if !may_change || begun.elapsed() >= RETRY_TIME {
+                return Err(failure);
+            }
+            world::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn failure(&self, status: &Status) -> Failure {
+        let of = |code, what: &str| {
+            Failure::new(code, format!("the effector of {}: {what}", self.realm))
+        };
+        match (NoAnswer::of(status), transport::failed(status)) {
+            (Some(NoAnswer::Invalid), _) => of(ExitCode::Usage, status.message())
+                .hint("redlatch effect actions lists what each action accepts"),
+            (Some(NoAnswer::Denied | NoAnswer::Absent | NoAnswer::Limit), _) => {
+                of(ExitCode::Refused, status.message())
+            }
+            (None, Failed::NotTrusted(reason)) => reason.into(),
+            _ => of(ExitCode::Unavailable, &transport::status_text(status))
+                .hint("check that redlatch effect serve runs, and read its log"),
+        }
+    }
+
+    /// The output of a call, if it has the digest that the journal has.
+    pub(super) async fn output(
+        &self,
+        intent: IntentDigest,
+        digest: &str,
+    ) -> Result<String, Failure> {
+        let answer = self.ask(|mut it| async move {
+            it.output(v1::OutputRequest {
+                intent_digest: intent.0.0.to_vec(),
+            })
+            .await
+        });
+        let output = answer.await?.output;
+        match Digest::of(output.as_bytes()).to_string() == digest {
+            true => Ok(output),
+            false => Err(Failure::new(
+                ExitCode::Error,
+                format!(
+                    "the output at the effector of {} differs from its digest in the journal; tell its operator",
+                    self.realm
+                ),
+            )),
+        }
+    }
+}

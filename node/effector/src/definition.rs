@@ -1,0 +1,470 @@
+//! The definition of one action, and what it accepts. Pure.
+
+use std::collections::BTreeMap;
+
+use redlatch_link::json;
+use redlatch_types::IntentDigest;
+use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, CALL_PARAMETERS_MAX};
+use redlatch_types::records::{CALLS, CallV1, Text, is_parameter_name};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+/// Longest time limit of a program.
+const SECONDS_MAX: u64 = 24 * 60 * 60;
+/// What a word may contain besides ASCII letters and digits. No shell gives these a meaning.
+const WORD_SIGNS: &str = "._-+/@:=,";
+
+/// One table `[actions.NAME]`. docs/guides/calls.md explains each key.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Definition {
+    #[serde(default)]
+    pub(crate) about: String,
+    /// The path of its resource in the realm.
+    pub(crate) resource: String,
+    pub(crate) command: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) check: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) credentials: Vec<String>,
+    pub(crate) keeps: Option<String>,
+    #[serde(default)]
+    pub(crate) changes_nothing: bool,
+    #[serde(default)]
+    pub(crate) on_red: OnRed,
+    #[serde(default = "usual_seconds")]
+    pub(crate) seconds_max: u64,
+    /// With a tool, `command` starts its MCP server.
+    pub(crate) tool: Option<Tool>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) arguments: BTreeMap<String, Argument>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) inputs: BTreeMap<String, Input>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) environment: BTreeMap<String, String>,
+}
+
+fn usual_seconds() -> u64 {
+    600
+}
+
+/// What happens to a running call when a stop covers it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum OnRed {
+    #[default]
+    Finish,
+    Interrupt,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Tool {
+    pub(crate) name: String,
+    /// SHA-256 of the tool's input schema.
+    #[serde(default)]
+    pub(crate) schema: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Argument {
+    #[serde(default, rename = "type")]
+    kind: Kind,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    one_of: Vec<String>,
+    default: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Kind {
+    #[default]
+    Word,
+    Text,
+    Integer,
+    Boolean,
+    Object,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    /// Its name in the program's folder.
+    pub(crate) file: String,
+    #[serde(default = "usual_bytes")]
+    pub(crate) bytes_max: u64,
+    /// The action whose earlier call has left this file. The caller then names that call, and sends no file.
+    pub(crate) kept_by: Option<String>,
+}
+
+fn usual_bytes() -> u64 {
+    8 << 20
+}
+
+impl Argument {
+    /// What it accepts, for people.
+    fn accepts(&self) -> String {
+        let kind = match self.kind {
+            _ if !self.one_of.is_empty() => format!("one of {}", self.one_of.join(", ")),
+            Kind::Word => format!("a word of letters, digits and {WORD_SIGNS}"),
+            Kind::Text => "one line of text".to_owned(),
+            Kind::Integer => "a whole number".to_owned(),
+            Kind::Boolean => "true or false".to_owned(),
+            Kind::Object => "a JSON object without repeated members".to_owned(),
+        };
+        kind + &self
+            .default
+            .as_ref()
+            .map(|it| format!("; default: {it}"))
+            .unwrap_or_default()
+    }
+
+    /// The value as a tool gets it. `None` if the argument does not accept it.
+    fn read(&self, text: &str) -> Option<Value> {
+        let is_word = |it: char| it.is_ascii_alphanumeric() || WORD_SIGNS.contains(it);
+        let is_listed = self.one_of.iter().any(|it| it == text);
+        let value = match self.kind {
+            Kind::Word => {
+                (is_listed || !text.is_empty() && text.chars().all(is_word)).then(|| text.into())
+            }
+            Kind::Text => Some(text.into()),
+            Kind::Integer => text.parse::<i64>().ok().map(Value::from),
+            Kind::Boolean => text.parse::<bool>().ok().map(Value::from),
+            Kind::Object => json::read(text.as_bytes()).ok(),
+        };
+        value.filter(|_| is_listed || self.one_of.is_empty())
+    }
+}
+
+/// The name in `{name}`, if that is the whole word.
+pub(crate) fn placeholder(word: &str) -> Option<&str> {
+    word.strip_prefix('{')?
+        .strip_suffix('}')
+        .filter(|it| is_parameter_name(it))
+}
+
+fn is_file_name(name: &str) -> bool {
+    !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0'])
+}
+
+fn is_variable(name: &str) -> bool {
+    !name.is_empty()
+        && name
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || it == b'_')
+}
+
+impl Definition {
+    /// Finds the first mistake of the operator.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let names = || self.arguments.keys().chain(self.inputs.keys());
+        let files = || self.inputs.values().map(|it| &it.file).chain(&self.keeps);
+        let mut defaults = self
+            .arguments
+            .iter()
+            .filter_map(|(name, it)| Some((name, it.default.as_ref()?)));
+        let mistakes = [
+            (
+                !self.resource.starts_with(CALLS) || Text::new(&self.resource).is_err(),
+                "`resource` must be a path that begins with calls/, such as calls/npm/app",
+            ),
+            (self.command.is_empty(), "`command` is empty"),
+            (
+                !(1..=SECONDS_MAX).contains(&self.seconds_max),
+                "`seconds_max` must be 1 to 86400",
+            ),
+            (
+                names().count() > CALL_PARAMETERS_MAX,
+                "it has more than 32 arguments and inputs",
+            ),
+            (
+                !names().all(|it| is_parameter_name(it)),
+                "a name must begin with a letter, and have only letters, digits, _ and -",
+            ),
+            (
+                self.arguments.keys().any(|it| self.inputs.contains_key(it)),
+                "an argument and an input have the same name",
+            ),
+            (
+                !files().all(|it| is_file_name(it)),
+                "`file` and `keeps` must be plain names of files",
+            ),
+            (
+                files().any(|file| files().filter(|it| *it == file).count() > 1),
+                "two files have the same name",
+            ),
+            (
+                self.inputs
+                    .values()
+                    .any(|it| it.bytes_max > CALL_INPUT_BYTES_MAX),
+                "`bytes_max` is above 64 MiB",
+            ),
+            (
+                !self
+                    .credentials
+                    .iter()
+                    .chain(self.environment.keys())
+                    .all(|it| is_variable(it)),
+                "a credential or variable must have a name such as NPM_TOKEN",
+            ),
+            (
+                defaults.any(|(name, it)| self.value(name, it).is_err()),
+                "an argument does not accept its `default`",
+            ),
+            (
+                self.tool.is_some() && self.command.iter().any(|it| placeholder(it).is_some()),
+                "the `command` of a tool has no placeholders: the tool gets the arguments",
+            ),
+        ];
+        if let Some((_, text)) = mistakes.iter().find(|(is_made, _)| *is_made) {
+            return Err((*text).to_owned());
+        }
+        self.check_placeholders()
+    }
+
+    fn check_placeholders(&self) -> Result<(), String> {
+        let names = || self.arguments.keys().chain(self.inputs.keys());
+        for (index, word) in self
+            .command
+            .iter()
+            .enumerate()
+            .chain(self.check.iter().enumerate())
+        {
+            match placeholder(word) {
+                Some(_) if index == 0 => return Err(format!("{word} must not be the program")),
+                Some(name) if names().all(|it| it != name) => {
+                    return Err(format!("{word} names no argument or input"));
+                }
+                None if names().any(|it| word.contains(&format!("{{{it}}}"))) => {
+                    return Err(format!(
+                        "a placeholder must fill a whole word, unlike in {word:?}"
+                    ));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// What each argument accepts, for people. An input that an earlier call has left is named by an argument.
+    pub(crate) fn accepted_arguments(&self) -> BTreeMap<&str, String> {
+        let earlier = self.inputs.iter().filter_map(|(name, it)| {
+            Some((
+                name.as_str(),
+                format!("the intent of a finished call of {}", it.kept_by.as_ref()?),
+            ))
+        });
+        self.arguments
+            .iter()
+            .map(|(name, it)| (name.as_str(), it.accepts()))
+            .chain(earlier)
+            .collect()
+    }
+
+    /// The value of an argument as the call freezes it.
+    fn value(&self, name: &str, text: &str) -> Result<Text, String> {
+        let Some(accepted) = self.accepted_arguments().remove(name) else {
+            return Err(format!("the action has no argument {name:?}"));
+        };
+        let value = match self.arguments.get(name) {
+            Some(argument) => argument.read(text),
+            None => text
+                .parse::<IntentDigest>()
+                .ok()
+                .map(|it| it.to_string().into()),
+        };
+        let value = match value.ok_or_else(|| format!("{name} must be {accepted}"))? {
+            Value::String(text) => text,
+            other => other.to_string(),
+        };
+        if value.starts_with('-') && self.tool.is_none() {
+            return Err(format!(
+                "{name} must not begin with -, because the program would read an option"
+            ));
+        }
+        Text::new(&value).map_err(|error| format!("{name}: {error}"))
+    }
+
+    /// All arguments of a call, with the defaults.
+    pub(crate) fn values<'a>(
+        &self,
+        given: impl Iterator<Item = (&'a str, &'a str)>,
+    ) -> Result<BTreeMap<String, Text>, String> {
+        let mut values = BTreeMap::new();
+        for (name, text) in given {
+            if values
+                .insert(name.to_owned(), self.value(name, text)?)
+                .is_some()
+            {
+                return Err(format!("{name} is given twice"));
+            }
+        }
+        for (name, accepted) in self.accepted_arguments() {
+            if !values.contains_key(name) {
+                let default = self
+                    .arguments
+                    .get(name)
+                    .and_then(|it| it.default.as_deref());
+                let default = default
+                    .ok_or_else(|| format!("the argument {name} is missing: it is {accepted}"))?;
+                values.insert(name.to_owned(), self.value(name, default)?);
+            }
+        }
+        Ok(values)
+    }
+
+    /// Checks a frozen call. Its proposer may have built it without this effector.
+    pub(crate) fn check_call(&self, path: &str, call: &CallV1) -> Result<(), String> {
+        if path != self.resource {
+            return Err(format!(
+                "the action's resource is {}, and the call names another one",
+                self.resource
+            ));
+        }
+        let frozen = || {
+            call.arguments
+                .iter()
+                .map(|it| (it.name.as_str(), it.value.as_str()))
+        };
+        let values = self.values(frozen())?;
+        if !values
+            .iter()
+            .map(|(name, it)| (name.as_str(), it.as_str()))
+            .eq(frozen())
+        {
+            return Err("the call leaves out an argument, or writes it in another form".to_owned());
+        }
+        let mut inputs = self.inputs.iter().zip(&call.inputs);
+        let fits = self.inputs.len() == call.inputs.len()
+            && inputs.all(|((name, defined), it)| {
+                name == it.name.as_str() && it.bytes <= defined.bytes_max
+            });
+        fits.then_some(())
+            .ok_or("the inputs of the call are not those of the action".to_owned())
+    }
+
+    /// The arguments of a checked call, as its tool gets them.
+    pub(crate) fn members(&self, call: &CallV1) -> Map<String, Value> {
+        let member =
+            |(name, it): (&String, &Argument)| Some((name.clone(), it.read(call.argument(name)?)?));
+        self.arguments.iter().filter_map(member).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Digest;
+    use redlatch_types::records::{CallArgumentV1, CallInputV1};
+
+    use super::*;
+
+    const PUBLISH: &str = r#"
+        resource = "calls/npm/app"
+        command = ["publish", "{tag}", "{version}", "{package}"]
+        arguments.tag = { one_of = ["next", "latest"], default = "next" }
+        arguments.version = {}
+        inputs.package = { file = "package.tgz", bytes_max = 10 }
+    "#;
+
+    fn definition(text: &str) -> Definition {
+        toml::from_str(text).unwrap()
+    }
+
+    #[test]
+    fn refuses_an_argument_that_looks_like_an_option_or_a_shell_command() {
+        let values = |given: &[(&str, &str)]| definition(PUBLISH).values(given.iter().copied());
+        assert_eq!(
+            values(&[("version", "1.0.0-rc.1")]).unwrap()["tag"].as_str(),
+            "next"
+        );
+        for version in [
+            "--force",
+            "-f",
+            "1; rm x",
+            "$(id)",
+            "`id`",
+            "1\n2",
+            "a b",
+            "",
+            &"1".repeat(1_025),
+        ] {
+            assert!(values(&[("version", version)]).is_err(), "{version}");
+        }
+        for (given, reason) in [
+            (
+                &[("version", "1"), ("tag", "beta")][..],
+                "one of next, latest",
+            ),
+            (&[("version", "1"), ("version", "2")], "given twice"),
+            (&[("version", "1"), ("registry", "x")], "no argument"),
+            (&[], "version is missing"),
+        ] {
+            assert!(values(given).unwrap_err().contains(reason), "{reason}");
+        }
+    }
+
+    #[test]
+    fn freezes_the_json_that_a_tool_gets_and_refuses_repeated_members() {
+        let tool = definition(
+            "resource = 'calls/x'\ncommand = ['s']\ntool.name = 't'\narguments.o.type = 'object'",
+        );
+        assert_eq!(
+            tool.value("o", r#"{ "a" : "\u0041" }"#).unwrap().as_str(),
+            r#"{"a":"A"}"#
+        );
+        assert!(tool.value("o", r#"{"a":{"b":1,"b":2}}"#).is_err());
+    }
+
+    #[test]
+    fn refuses_a_frozen_call_that_the_effector_would_not_have_staged() {
+        let argument = |(name, value)| CallArgumentV1 {
+            name: Text::lossy(name),
+            value: Text::lossy(value),
+        };
+        let input = CallInputV1 {
+            name: Text::lossy("package"),
+            digest: Digest::ZERO,
+            bytes: 10,
+        };
+        let call = CallV1 {
+            action: "publish".parse().unwrap(),
+            definition_digest: Digest::ZERO,
+            arguments: [("tag", "next"), ("version", "1")].map(argument).into(),
+            inputs: vec![input],
+        };
+        let publish = definition(PUBLISH);
+        assert_eq!(publish.check_call("calls/npm/app", &call), Ok(()));
+        // A grant may name that other resource.
+        assert!(publish.check_call("calls/harmless", &call).is_err());
+        let changes: [fn(&mut CallV1); 4] = [
+            |it| it.arguments[1].value = Text::lossy("--force"),
+            |it| drop(it.arguments.remove(0)),
+            |it| it.inputs[0].bytes = 11,
+            |it| it.inputs.clear(),
+        ];
+        for change in changes {
+            let mut changed = call.clone();
+            change(&mut changed);
+            assert!(
+                publish.check_call("calls/npm/app", &changed).is_err(),
+                "{changed:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn names_the_mistake_in_a_definition() {
+        assert_eq!(definition(PUBLISH).check(), Ok(()));
+        for (old, new, reason) in [
+            ("\"{tag}\"", "\"--tag={tag}\"", "whole word"),
+            ("\"publish\"", "\"{version}\"", "must not be the program"),
+            ("{tag}", "{tags}", "names no argument"),
+            ("package.tgz", "../key", "plain names"),
+            ("default = \"next\"", "default = \"beta\"", "its `default`"),
+        ] {
+            let mistake = definition(&PUBLISH.replace(old, new)).check().unwrap_err();
+            assert!(mistake.contains(reason), "{mistake}");
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! The files in the effector's state folder.
+//!
+//! ```text
+//!   inputs/SUBJECT/DIGEST   what a caller has staged       work/…   the private folder of each running call
+//!   results/INTENT/         output, kept.ACTION, and the name of the proposer
+//! ```
+
+use std::fs::DirEntry;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::world;
+use redlatch_types::limits::CALL_INPUT_BYTES_MAX;
+use redlatch_types::{Digest, IntentDigest, SubjectId};
+use tempfile::TempDir;
+
+use crate::actions::to_text;
+
+/// How long inputs and results stay.
+const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+/// Most bytes of one caller's inputs. Each file counts as at least [`FILE_BYTES_MIN`].
+const STAGED_BYTES_MAX: u64 = 1 << 30;
+const FILE_BYTES_MIN: u64 = 256 << 10;
+
+#[derive(Clone)]
+pub(crate) struct Folder(PathBuf);
+
+fn entries(folder: &Path) -> impl Iterator<Item = DirEntry> + use<> {
+    std::fs::read_dir(folder).into_iter().flatten().flatten()
+}
+
+/// A file name for a name that may contain a slash.
+fn file_name(name: &str) -> String {
+    hex::encode(name)
+}
+
+fn write(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+    file::create_private_folder(path.parent().unwrap_or(path))?;
+    file::replace_file(path, bytes, Access::Private)
+}
+
+impl Folder {
+    /// The caller holds the lock of the state. The work of an earlier process stays for [`KEPT`], because its program may
+    /// still run.
+    pub(crate) fn new(state: &Path) -> Result<Folder, FileError> {
+        let folder = std::path::absolute(state).map_err(FileError::io("find", state))?;
+        file::create_private_folder(&folder.join("work"))?;
+        Ok(Folder(folder))
+    }
+
+    /// A new private folder, which is removed when it is dropped.
+    pub(crate) fn work(&self) -> Result<TempDir, String> {
+        tempfile::tempdir_in(self.0.join("work")).map_err(to_text)
+    }
+
+    fn inputs(&self, caller: &SubjectId) -> PathBuf {
+        self.0.join("inputs").join(file_name(caller.as_str()))
+    }
+
+    fn result(&self, intent: IntentDigest, name: &str) -> PathBuf {
+        self.0.join("results").join(intent.to_string()).join(name)
+    }
+
+    /// Keeps an input file durably.
+    pub(crate) fn stage(&self, caller: &SubjectId, content: &[u8]) -> Result<Digest, String> {
+        let (folder, digest) = (self.inputs(caller), Digest::of(content));
+        let path = folder.join(digest.to_string());
+        let others = entries(&folder)
+            .filter(|it| it.path() != path)
+            .filter_map(|it| it.metadata().ok());
+        if others.map(|it| it.len().max(FILE_BYTES_MIN)).sum::<u64>() + content.len() as u64
+            > STAGED_BYTES_MAX
+        {
+            return Err(format!(
+                "the effector keeps 1 GiB of inputs of {caller} already, each for 7 days"
+            ));
+        }
+        write(&path, content).map_err(to_text)?;
+        Ok(digest)
+    }
+
+    pub(crate) fn staged(&self, caller: &SubjectId, digest: Digest) -> Option<Vec<u8>> {
+        file::read_at_most(
+            &self.inputs(caller).join(digest.to_string()),
+            CALL_INPUT_BYTES_MAX,
+        )
+        .ok()
+    }
+
+    /// Keeps the masked output of a call durably.
+    pub(crate) fn put_output(
+        &self,
+        intent: IntentDigest,
+        proposer: &SubjectId,
+        output: &str,
+    ) -> Result<(), FileError> {
+        write(
+            &self.result(intent, "proposer"),
+            proposer.as_str().as_bytes(),
+        )?;
+        write(&self.result(intent, "output"), output.as_bytes())
+    }
+
+    /// The proposer and the output of a call.
+    pub(crate) fn output(&self, intent: IntentDigest) -> Option<(String, String)> {
+        let read = |name| {
+            String::from_utf8(
+                file::read_at_most(&self.result(intent, name), CALL_INPUT_BYTES_MAX).ok()?,
+            )
+            .ok()
+        };
+        read("proposer").zip(read("output"))
+    }
+
+    /// Keeps the file that a call of `action` has left for later calls.
+    pub(crate) fn keep(
+        &self,
+        intent: IntentDigest,
+        action: &str,
+        path: &Path,
+    ) -> Result<(), FileError> {
+        write(
+            &self.kept_file(intent, action),
+            &file::read_at_most(path, CALL_INPUT_BYTES_MAX)?,
+        )
+    }
+
+    pub(crate) fn kept(&self, intent: &str, action: &str) -> Option<Vec<u8>> {
+        file::read_at_most(
+            &self.kept_file(intent.parse().ok()?, action),
+            CALL_INPUT_BYTES_MAX,
+        )
+        .ok()
+    }
+
+    fn kept_file(&self, intent: IntentDigest, action: &str) -> PathBuf {
+        self.result(intent, &format!("kept.{}", file_name(action)))
+    }
+
+    /// Removes what is older than [`KEPT`]. The next call tries again what fails.
+    pub(crate) fn remove_old(&self) {
+        let now = UNIX_EPOCH + Duration::from_millis(world::now_unix_ms());
+        let is_old = |it: &DirEntry| {
+            it.metadata()
+                .and_then(|it| it.modified())
+                .is_ok_and(|it| it + KEPT < now)
+        };
+        let inputs = entries(&self.0.join("inputs")).flat_map(|it| entries(&it.path()));
+        let folders = ["results", "work"]
+            .into_iter()
+            .flat_map(|it| entries(&self.0.join(it)));
+        for path in inputs.chain(folders).filter(is_old).map(|it| it.path()) {
+            let _ = std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+
+    use super::*;
+
+    #[test]
+    fn keeps_the_inputs_of_each_caller_apart_within_a_limit_and_for_seven_days() {
+        let state = tempfile::tempdir().unwrap();
+        let (folder, [robin, sam]) = (
+            Folder::new(state.path()).unwrap(),
+            ["robin", "sam"].map(|it| it.parse::<SubjectId>().unwrap()),
+        );
+        let digest = folder.stage(&robin, b"a").unwrap();
+        assert_eq!(
+            [&robin, &sam].map(|it| folder.staged(it, digest)),
+            [Some(b"a".to_vec()), None]
+        );
+
+        let large = File::create(folder.inputs(&robin).join("large")).unwrap();
+        large.set_len(STAGED_BYTES_MAX).unwrap();
+        assert!(folder.stage(&robin, b"b").is_err() && folder.stage(&sam, b"b").is_ok());
+        large.set_modified(UNIX_EPOCH).unwrap();
+        folder.remove_old();
+        assert!(folder.stage(&robin, b"b").is_ok() && folder.staged(&robin, digest).is_some());
+    }
+}

@@ -1,0 +1,172 @@
+//! Bounds the output of a program, and masks the credentials in it. Pure.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use base64::Engine as _;
+use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
+use zeroize::Zeroizing;
+
+/// How much of the beginning of an output is kept, and of its end.
+const HEAD_BYTES: usize = 768 << 10;
+const TAIL_BYTES: usize = 256 << 10;
+const MASK: &[u8] = b"[masked]";
+/// A shorter part of a credential is not masked by itself.
+const PART_BYTES_MIN: usize = 8;
+
+/// The output of one program. Its memory is bounded, however much the program writes.
+pub(crate) struct Output {
+    /// Each credential, in each form that is masked.
+    forms: Vec<Zeroizing<Vec<u8>>>,
+    /// Bytes that are kept beside each cut, so that a credential across the cut is found.
+    margin: usize,
+    head: Vec<u8>,
+    tail: VecDeque<u8>,
+    total: u64,
+}
+
+/// A credential as it is, each of its lines, and its usual encodings.
+fn forms_of(secret: &str) -> Vec<String> {
+    let json = serde_json::Value::from(secret).to_string();
+    let in_url = |it: u8| match it.is_ascii_alphanumeric() || b"-._~".contains(&it) {
+        true => char::from(it).to_string(),
+        false => format!("%{it:02X}"),
+    };
+    let mut forms = vec![
+        secret.to_owned(),
+        json[1..json.len() - 1].to_owned(),
+        secret.bytes().map(in_url).collect(),
+        hex::encode(secret),
+    ];
+    forms.extend(secret.lines().map(|it| it.trim().to_owned()));
+    // In a longer text, such as `user:password`, the credential can begin at any of three offsets.
+    for rest in (0..3).filter_map(|it| secret.as_bytes().get(it..)) {
+        let whole_groups = &rest[..rest.len() / 3 * 3];
+        forms.extend(
+            [BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD].map(|it| it.encode(whole_groups)),
+        );
+    }
+    forms
+}
+
+impl Output {
+    pub(crate) fn new<'a>(secrets: impl Iterator<Item = &'a str>) -> Output {
+        let mut forms: Vec<String> = secrets
+            .flat_map(forms_of)
+            .filter(|it| it.len() >= PART_BYTES_MIN)
+            .collect();
+        forms.sort();
+        forms.dedup();
+        Output {
+            margin: forms.iter().map(String::len).max().unwrap_or(0),
+            forms: forms
+                .into_iter()
+                .map(|it| Zeroizing::new(it.into_bytes()))
+                .collect(),
+            head: Vec::new(),
+            tail: VecDeque::new(),
+            total: 0,
+        }
+    }
+
+    pub(crate) fn push(&mut self, bytes: &[u8]) {
+        let (head, rest) =
+            bytes.split_at(bytes.len().min(HEAD_BYTES + self.margin - self.head.len()));
+        self.head.extend(head);
+        self.tail.extend(rest);
+        self.tail
+            .drain(..self.tail.len().saturating_sub(TAIL_BYTES + self.margin));
+        self.total += bytes.len() as u64;
+    }
+
+    /// Whether a part is left out.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.total > (self.head.len() + self.tail.len()) as u64
+    }
+
+    /// The masked text.
+    pub(crate) fn text(&self) -> String {
+        let tail = Vec::from(self.tail.clone());
+        if !self.is_cut() {
+            let all = [&self.head[..], &tail].concat();
+            return self.masked(&all, 0..all.len());
+        }
+        let left_out = self.total - (HEAD_BYTES + TAIL_BYTES) as u64;
+        let (head, tail) = (
+            self.masked(&self.head, 0..HEAD_BYTES),
+            self.masked(&tail, self.margin..tail.len()),
+        );
+        format!("{head}\n[{left_out} bytes are left out]\n{tail}")
+    }
+
+    /// The part `shown` of `bytes`, without any byte that belongs to a credential.
+    fn masked(&self, bytes: &[u8], shown: Range<usize>) -> String {
+        let (mut text, mut hidden_until, mut is_masking) = (Vec::new(), 0, false);
+        for (at, byte) in bytes[..shown.end].iter().enumerate() {
+            let found = self
+                .forms
+                .iter()
+                .filter(|it| it[0] == *byte && bytes[at..].starts_with(it));
+            hidden_until = found.map(|it| at + it.len()).fold(hidden_until, usize::max);
+            if at < shown.start {
+                continue;
+            }
+            match at < hidden_until {
+                true if is_masking => {}
+                true => text.extend(MASK),
+                false => text.push(*byte),
+            }
+            is_masking = at < hidden_until;
+        }
+        String::from_utf8_lossy(&text).into_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::prelude::BASE64_STANDARD;
+
+    use super::*;
+
+    const SECRET: &str = "ZQ/ZQ\"ZQ+ZQZQ-ZQ";
+
+    fn text_of(parts: &[&[u8]]) -> String {
+        let mut output = Output::new([SECRET].into_iter());
+        parts.iter().for_each(|it| output.push(it));
+        output.text()
+    }
+
+    #[test]
+    fn masks_a_credential_in_its_usual_encodings_and_across_writes() {
+        assert_eq!(text_of(&[b"a ZQ/ZQ\"", b"ZQ+ZQZQ-ZQ b"]), "a [masked] b");
+        assert_eq!(
+            text_of(&[br#"ZQ/ZQ\"ZQ+ZQZQ-ZQ ZQ%2FZQ%22ZQ%2BZQZQ-ZQ"#]),
+            "[masked] [masked]"
+        );
+        for user in ["a:", "ab:", "abc:"] {
+            let header = BASE64_STANDARD.encode(format!("{user}{SECRET}"));
+            assert!(text_of(&[header.as_bytes()]).contains("[masked]"), "{user}");
+        }
+    }
+
+    #[test]
+    fn keeps_both_ends_of_an_endless_output_and_no_part_of_a_credential_at_a_cut() {
+        for across in [1, 7, SECRET.len() - 1] {
+            let filler =
+                [HEAD_BYTES - across, 3 << 20, TAIL_BYTES - across].map(|it| vec![b'.'; it]);
+            let text = text_of(&[
+                &filler[0],
+                SECRET.as_bytes(),
+                &filler[1],
+                SECRET.as_bytes(),
+                &filler[2],
+            ]);
+            let rest = text.replace('.', "");
+            assert!(
+                rest.starts_with("[masked]\n[") && rest.ends_with("left out]\n[masked]"),
+                "{rest}"
+            );
+            assert!(text.len() < HEAD_BYTES + TAIL_BYTES + 100);
+        }
+    }
+}

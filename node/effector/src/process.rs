@@ -1,0 +1,118 @@
+//! One started program: without a shell, in a process group of its own, and with a bounded output.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use redlatch_link::world::{self, JoinHandle};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::pipe::Receiver;
+use tokio::process::{Child, Command};
+
+use crate::output::Output;
+
+/// How long a program may take to end after SIGINT.
+const INTERRUPT_TIME: Duration = Duration::from_secs(30);
+/// How long the output may stay open after the program has ended. A process outside its group can hold it.
+const DRAIN_TIME: Duration = Duration::from_secs(2);
+
+/// A running program. Its whole group is killed when this is dropped.
+pub(crate) struct Process {
+    pub(crate) child: Child,
+    group: Option<Pid>,
+    output: Arc<Mutex<Output>>,
+    reader: JoinHandle<()>,
+}
+
+/// What a program's standard input and output are for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Streams {
+    /// It has no input. Its output joins its errors.
+    Output,
+    /// The caller takes both from the child.
+    Protocol,
+}
+
+impl Process {
+    pub(crate) fn start(
+        mut command: Command,
+        streams: Streams,
+        output: Output,
+    ) -> io::Result<Process> {
+        let (reader, writer) = io::pipe()?;
+        let mut reader = Receiver::from_owned_fd(OwnedFd::from(reader))?;
+        match streams {
+            Streams::Output => command.stdin(Stdio::null()).stdout(writer.try_clone()?),
+            Streams::Protocol => command.stdin(Stdio::piped()).stdout(Stdio::piped()),
+        };
+        let child = command.stderr(writer).process_group(0).spawn()?;
+        let output = Arc::new(Mutex::new(output));
+        let shared = Arc::clone(&output);
+        let reader = world::spawn(async move {
+            let mut buffer = vec![0; 64 << 10];
+            while let Ok(length @ 1..) = reader.read(&mut buffer).await {
+                locked(&shared).push(&buffer[..length]);
+            }
+        });
+        let group = child.id().and_then(|it| Pid::from_raw(it.try_into().ok()?));
+        Ok(Process {
+            child,
+            group,
+            output,
+            reader,
+        })
+    }
+
+    /// Waits for the end, and interrupts the program when `interruption` resolves. Returns the exit code, and the reason of
+    /// an interruption.
+    pub(crate) async fn wait(
+        &mut self,
+        interruption: impl Future<Output = &'static str>,
+    ) -> (Option<i32>, Option<&'static str>) {
+        let (status, reason) = tokio::select! {
+            biased;
+            status = self.child.wait() => (status.ok(), None),
+            reason = interruption => {
+                self.signal(Signal::INT);
+                let status = world::timeout(INTERRUPT_TIME, self.child.wait()).await;
+                (status.ok().and_then(Result::ok), Some(reason))
+            }
+        };
+        self.end().await;
+        (status.and_then(|it| it.code()), reason)
+    }
+
+    /// Kills what is left of the group, and reads the rest of the output.
+    pub(crate) async fn end(&mut self) {
+        self.signal(Signal::KILL);
+        self.group = None;
+        let _ = world::timeout(
+            DRAIN_TIME,
+            futures::future::join(self.child.wait(), &mut self.reader),
+        )
+        .await;
+    }
+
+    pub(crate) fn output(&self) -> MutexGuard<'_, Output> {
+        locked(&self.output)
+    }
+
+    fn signal(&self, signal: Signal) {
+        // Fails only if the group has ended.
+        let _ = self.group.map(|it| kill_process_group(it, signal));
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.signal(Signal::KILL);
+        self.reader.abort();
+    }
+}
+
+fn locked(output: &Mutex<Output>) -> MutexGuard<'_, Output> {
+    output.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,259 @@
+//! The process: its listener, its rounds, and the calls that run beside each other.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use redlatch_gate::effector::{carry_out, open_calls};
+use redlatch_gate::state::GateState;
+use redlatch_gate::{GateError, gate_config_error};
+use redlatch_hooks::service::{LoadedGate, RETRY_PAUSE, Shell};
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::transport::{self, Credentials, Limits};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_link::{Role, private_memory};
+use redlatch_service::diagnostics::{CertificateStatus, Gauge, GaugeName};
+use redlatch_service::store::RedbStore;
+use redlatch_terminal::output::note;
+use redlatch_types::IntentDigest;
+
+use crate::actions::{EffectorConfig, FILE, to_text};
+use crate::folder::Folder;
+use crate::listener::Listener;
+use crate::programs::{Host, Workplace};
+
+/// Most calls that run at the same time. The journal allows one for each resource.
+const CALLS_MAX: usize = 8;
+/// How often the effector asks who is enrolled.
+const SUBJECTS_INTERVAL: Duration = Duration::from_secs(2);
+
+const OPEN: GaugeName = GaugeName::new("redlatch_effector_open_calls_count");
+
+fn usage(text: String) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+fn read_config(gate_config: &Path) -> Result<EffectorConfig, Failure> {
+    let file = gate_config.with_file_name(FILE);
+    if !file.exists() {
+        return Err(usage(format!("{} does not exist", file.display())).hint(
+            "pass --config with the gate.toml that redlatch install has written for an effector",
+        ));
+    }
+    Ok(config::load(&Sources::none().file(file))?)
+}
+
+/// Checks the definitions and their credentials, and compares each tool with its server. Returns the names of the actions.
+///
+/// # Errors
+/// [`Failure`] with the first mistake.
+pub async fn check(gate_config: &Path) -> Result<Vec<String>, Failure> {
+    let (config, mut names) = (read_config(gate_config)?, Vec::new());
+    for (name, action) in config.actions().map_err(usage)? {
+        let checked = async {
+            Workplace::new(&config, action, tempfile::tempdir().map_err(to_text)?)?
+                .connect()
+                .await
+        };
+        checked
+            .await
+            .map_err(|it| usage(format!("action {name}: {it}")))?;
+        names.push(name.to_string());
+    }
+    Ok(names)
+}
+
+/// What the rounds and the calls share.
+struct Calls<'a> {
+    gate_config: &'a Path,
+    host: Host,
+    state: GateState<RedbStore>,
+    running: RefCell<BTreeSet<IntentDigest>>,
+    /// The last logged error of each open call.
+    faults: RefCell<BTreeMap<IntentDigest, String>>,
+}
+
+impl Calls<'_> {
+    /// Runs the calls that the rounds find. After `stopped`, it waits for the running ones.
+    async fn run_all(
+        &self,
+        due: UnboundedReceiver<IntentDigest>,
+        rounds: impl Future<Output = ()>,
+        stopped: impl Future<Output = ()>,
+    ) {
+        // The rounds own the sender, so their end closes the channel.
+        let asking = async {
+            tokio::select! {
+             biased;
+             () = stopped => {}
+             () = rounds => {}
+            }
+        };
+        futures::join!(
+            asking,
+            due.for_each_concurrent(None, |intent| self.run(intent))
+        );
+    }
+
+    /// Each call has a gate of its own, because it may follow the roster.
+    async fn run(&self, intent: IntentDigest) {
+        let carried_out = async {
+            carry_out(
+                &mut LoadedGate::open(self.gate_config).await?.gate,
+                &self.host,
+                &self.state,
+                intent,
+            )
+            .await
+        };
+        if let Err(fault) = carried_out.await.map_err(|it| it.to_string()) {
+            if self
+                .faults
+                .borrow_mut()
+                .insert(intent, fault.clone())
+                .as_ref()
+                != Some(&fault)
+            {
+                note(&format!("redlatch: intent {intent}: {fault}"));
+            }
+            world::sleep(RETRY_PAUSE).await;
+        }
+        self.running.borrow_mut().remove(&intent);
+    }
+}
+
+/// What one round needs.
+struct Round<'a> {
+    calls: &'a Calls<'a>,
+    due: UnboundedSender<IntentDigest>,
+    listener: Listener,
+    /// The credentials of the listener.
+    credentials: Credentials,
+    certificate: CertificateStatus,
+    open: Gauge,
+    subjects_asked: Option<Monotonic>,
+}
+
+impl Round<'_> {
+    async fn run(&mut self, loaded: &mut LoadedGate, is_reloaded: bool) -> Result<(), GateError> {
+        if is_reloaded {
+            // The status of the certificate says why a reload was refused.
+            let _ = self.credentials.reload();
+            self.certificate
+                .show(&self.credentials.validity(), world::now_unix_ms());
+            self.calls.host.folder.remove_old();
+        }
+        let (calls, mut open) = (
+            self.calls,
+            open_calls(&loaded.gate, &self.calls.state).await?,
+        );
+        self.open.set(open.due.len() + open.foreign.len());
+        calls
+            .faults
+            .borrow_mut()
+            .retain(|it, _| open.due.contains(it));
+        for intent in open.due {
+            let mut running = calls.running.borrow_mut();
+            if running.len() < CALLS_MAX && running.insert(intent) {
+                // The receiver outlives the rounds.
+                let _ = self.due.unbounded_send(intent);
+            }
+        }
+        if self
+            .subjects_asked
+            .is_none_or(|it| it.elapsed() >= SUBJECTS_INTERVAL)
+        {
+            self.listener
+                .learn(loaded.subjects().await?, &self.credentials);
+            self.subjects_asked = Some(Monotonic::now());
+            if let Err(mistake) = calls.host.config.actions() {
+                return Err(usage(mistake).into());
+            }
+        }
+        open.foreign
+            .retain(|it| !calls.running.borrow().contains(it));
+        match open.foreign.first() {
+            None => Ok(()),
+            Some(intent) => Err(usage(format!(
+                "another process has claimed intent {intent}: if no second effector runs it, persons resolve it with redlatch propose resolve"
+            )).into()),
+        }
+    }
+}
+
+/// Runs the effector until the process is asked to stop. Then it begins no call, and lets the running ones end.
+///
+/// # Errors
+/// [`Failure`] if the configuration cannot be used, or if another effector has the same folder.
+pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
+    private_memory::protect()?;
+    let (shell, stopped, config) = (
+        Shell::new()?,
+        world::stop_signal(),
+        read_config(gate_config)?,
+    );
+    let loaded = LoadedGate::open(gate_config).await?;
+    if !loaded.gate.has_hold_line() {
+        return Err(gate_config_error("an effector needs `hold_line`"));
+    }
+    let (state, credentials) = (loaded.state(RETRY_PAUSE).await?, loaded.credentials.clone());
+    let limits = Limits {
+        calls_per_caller_max: CALLS_MAX,
+        ..Limits::default()
+    };
+    let socket = transport::Listener::bind(
+        config.listen,
+        &credentials,
+        &[Role::Client, Role::Operator],
+        limits,
+    )
+    .await?;
+    let host = Host {
+        config,
+        folder: Folder::new(&loaded.state)?,
+    };
+    let listener = Listener::new(host.clone(), loaded.gate.identity().repository.clone());
+    let calls = &Calls {
+        gate_config,
+        host,
+        state,
+        running: RefCell::default(),
+        faults: RefCell::default(),
+    };
+    let ((due, begun), routes) = (unbounded(), listener.routes());
+    let mut round = Round {
+        calls,
+        due,
+        listener,
+        certificate: CertificateStatus::new(
+            &shell.diagnostics,
+            &credentials.validity(),
+            world::now_unix_ms(),
+        ),
+        credentials,
+        open: shell
+            .diagnostics
+            .metrics
+            .gauge(OPEN, "Committed calls without an outcome.", &[]),
+        subjects_asked: None,
+    };
+    let (rounds, addresses) = (
+        shell.rounds("calls", gate_config, &loaded),
+        loaded.diagnostics.clone(),
+    );
+    let rounds = rounds.repeat(loaded, async move |loaded, is_reloaded| {
+        round.run(loaded, is_reloaded).await
+    });
+    let work = async {
+        tokio::select! {
+            biased;
+            () = calls.run_all(begun, rounds, stopped) => Ok(()),
+            ended = transport::serve(socket, routes, std::future::pending()) => Ok(ended?),
+        }
+    };
+    shell.serve(addresses, work).await
+}

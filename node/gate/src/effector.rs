@@ -1,0 +1,403 @@
+//! The gate of a realm whose effects are programs. It starts each committed call at most once.
+//!
+//! ```text
+//!   prove the marker ▸ store ▸ claim ▸ prepare ▸ ask actuator and nodes ▸ store `started` ▸ run ▸ store the end ▸ report
+//!   after a crash:     └─────────────────── failed: nothing has started ─┴─ checked, or unknown ─┴─ the stored end
+//! ```
+//!
+//! The key of a claim is random, and only the task that has generated it starts the program. The journal refuses every
+//! other key. So neither a restart, nor a second effector, nor a restored disk leads to a second start.
+
+use std::time::Duration;
+
+use minicbor::{Decode, Encode};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_service::failpoint;
+use redlatch_service::store::Store;
+use redlatch_types::command::RawCommand;
+use redlatch_types::event::Accepted;
+use redlatch_types::records::{
+    CallPayload, CallResultV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind,
+    SovereignActionIntentV1, Text,
+};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, SubjectId};
+
+use crate::ask::nonce;
+use crate::gate::Gate;
+use crate::landing::{
+    confirm_no_stop, fresh_until, is_about_the_gate, never_reached_journal,
+    unavailable_if_temporary,
+};
+use crate::planted::Bug;
+use crate::refusal::{GateError, Refused};
+use crate::rules::binding::{Permit, bind_call};
+use crate::state::GateState;
+
+/// How long a claimed call waits for the end of an outage. After that it fails without a start.
+const OUTAGE_TIME_MAX: Duration = Duration::from_secs(60);
+/// Pause between two questions whether a stop covers a call.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// If the actuator permits nothing for this long, a running call counts as stopped.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// A committed call.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Job {
+    /// Digest of its intent.
+    #[n(0)]
+    pub intent: IntentDigest,
+    /// The subject that has proposed it.
+    #[n(1)]
+    pub proposer: SubjectId,
+    /// Its resource and its content.
+    #[n(2)]
+    pub payload: CallPayload,
+}
+
+/// How a call has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Ending {
+    /// `failed` only if the call has changed nothing, and cannot do so any more.
+    #[n(0)]
+    pub outcome: OutcomeKind,
+    /// The reason, for people. The journal keeps it for ever.
+    #[n(1)]
+    pub detail: Text,
+    /// What the program has left.
+    #[n(2)]
+    pub result: Option<CallResultV1>,
+}
+
+impl Ending {
+    /// An end without a result.
+    pub fn new(outcome: OutcomeKind, detail: &str) -> Ending {
+        Ending {
+            outcome,
+            detail: Text::lossy(detail),
+            result: None,
+        }
+    }
+
+    /// The end of a call whose program has not started.
+    pub fn not_started(reason: &str) -> Ending {
+        Ending::new(OutcomeKind::Failed, &format!("not started: {reason}"))
+    }
+}
+
+/// The programs behind an effector.
+pub trait Programs {
+    /// A call with everything that its start needs.
+    type Prepared;
+
+    /// Compares the call with its definition, copies its inputs, and starts the server of a tool. Does not begin the call.
+    ///
+    /// # Errors
+    /// Why the call cannot start.
+    fn prepare(&self, job: &Job) -> impl Future<Output = Result<Self::Prepared, String>>;
+
+    /// Starts the call at once, and waits for its end. `stop` resolves when a stop covers the call.
+    fn run(
+        &self,
+        prepared: Self::Prepared,
+        stop: impl Future<Output = ()>,
+    ) -> impl Future<Output = Ending>;
+
+    /// Finds out how a call has ended that an earlier process may have started. Never starts it.
+    fn recover(&self, job: &Job) -> impl Future<Output = Ending>;
+}
+
+/// How far a call has come.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+enum Stage {
+    /// The journal may have the claim. The program has not started.
+    #[n(1)]
+    Claiming,
+    /// The journal has the claim. The program may have started.
+    #[n(2)]
+    Started,
+    /// The journal has the claim, and may have this outcome.
+    #[n(3)]
+    Ended(#[n(0)] Ending),
+}
+
+/// A call whose outcome is not reported yet.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub(crate) struct OpenCall {
+    #[n(0)]
+    pub(crate) job: Job,
+    #[n(1)]
+    claim: EffectClaimV1,
+    #[n(2)]
+    stage: Stage,
+}
+
+/// The calls that an effector knows of.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OpenCalls {
+    /// The calls for [`carry_out`].
+    pub due: Vec<IntentDigest>,
+    /// Calls that another effector has claimed, or this one before it lost its disk.
+    pub foreign: Vec<IntentDigest>,
+}
+
+/// Lists the stored and the committed calls, and answers the orders of stops to undo earlier ones.
+///
+/// # Errors
+/// [`GateError`] if the nodes do not answer.
+pub async fn open_calls(
+    gate: &Gate,
+    state: &GateState<impl Store>,
+) -> Result<OpenCalls, GateError> {
+    let due = state.calls()?.iter().map(|it| it.job.intent).collect();
+    let mut open = OpenCalls {
+        due,
+        foreign: Vec::new(),
+    };
+    for call in gate.work(false, Vec::new()).await?.calls {
+        let digest = call.intent_digest[..]
+            .try_into()
+            .map_err(|_| Refusal::UnknownIntent)?;
+        match IntentDigest(Digest(digest)) {
+            stored if open.due.contains(&stored) => {}
+            intent if call.is_claimed => open.foreign.push(intent),
+            intent => open.due.push(intent),
+        }
+    }
+    for rollback in gate.orders().await? {
+        let order = &rollback.order;
+        // The journal refuses an answer while the call is claimed.
+        let is_open = open
+            .due
+            .iter()
+            .chain(&open.foreign)
+            .any(|it| *it == order.intent_digest);
+        if !is_open
+            && rollback.answer.is_empty()
+            && order.resource.realm() == gate.identity().repository.as_str()
+        {
+            let failed = (OutcomeKind::Failed, order.new.0.clone());
+            let _ = gate
+                .answer(
+                    order,
+                    failed,
+                    "an effector cannot undo a call; the resource is frozen",
+                )
+                .await?;
+        }
+    }
+    Ok(open)
+}
+
+/// Takes one call to its reported outcome. The caller runs this at most once at a time for each call.
+///
+/// # Errors
+/// [`GateError`] if the call has no outcome yet. The next attempt continues it, but starts no program after a claim.
+pub async fn carry_out(
+    gate: &mut Gate,
+    programs: &impl Programs,
+    state: &GateState<impl Store>,
+    intent: IntentDigest,
+) -> Result<(), GateError> {
+    let Some(open) = state
+        .calls()?
+        .into_iter()
+        .find(|it| it.job.intent == intent)
+    else {
+        return begin(gate, programs, state, intent).await;
+    };
+    let ending = match &open.stage {
+        Stage::Claiming => {
+            // Only this claim can be reported, and the journal may still get it.
+            match claim(gate, &open).await {
+                Err(GateError::Refused(refused)) if !is_about_the_gate(&refused) => {
+                    return Ok(state.forget_call(&open)?);
+                }
+                other => other?,
+            }
+            Ending::not_started("the effector was interrupted")
+        }
+        Stage::Started => programs.recover(&open.job).await,
+        Stage::Ended(ending) => ending.clone(),
+    };
+    report(gate, state, open, ending).await
+}
+
+async fn begin(
+    gate: &mut Gate,
+    programs: &impl Programs,
+    state: &GateState<impl Store>,
+    digest: IntentDigest,
+) -> Result<(), GateError> {
+    let intent = gate.frozen(digest).await?;
+    let (origin, marker) = gate.marker_of(digest).await?;
+    let key = if Bug::CallKeyShared.planted() {
+        digest.0
+    } else {
+        nonce()
+    };
+    let (permit, payload) = bind_call(gate.identity(), digest, &intent, (&origin, &marker), key)?;
+    // A claim reserves its resource, so make none during an outage. A hold ends the call after its claim.
+    let held = match ask_actuator(gate, &intent).await {
+        Ok(()) => None,
+        Err(GateError::Refused(held)) => Some(held.to_string()),
+        Err(other) => return Err(other),
+    };
+    let job = Job {
+        intent: digest,
+        proposer: intent.proposer_subject_id.clone(),
+        payload: payload.clone(),
+    };
+
+    let open = OpenCall {
+        job,
+        claim: permit.claim.clone(),
+        stage: Stage::Claiming,
+    };
+    failpoint::reach("effector.store");
+    state.put_call(&open)?;
+    failpoint::reach("effector.claim");
+    if let Err(error) = claim(gate, &open).await {
+        if never_reached_journal(&error, true) {
+            state.forget_call(&open)?;
+        }
+        return Err(error);
+    }
+    let prepared = match held {
+        Some(held) => Err(held),
+        None => programs.prepare(&open.job).await,
+    };
+    failpoint::reach("effector.ask");
+    let ending = match prepared {
+        Err(reason) => Ending::not_started(&reason),
+        Ok(prepared) => match permit_start(gate, state, &permit, &open).await {
+            Ok(()) => programs.run(prepared, stop_of(gate, &intent)).await,
+            Err(error) => Ending::not_started(&error.to_string()),
+        },
+    };
+    failpoint::reach("effector.end");
+    report(gate, state, open, ending).await
+}
+
+async fn claim(gate: &Gate, open: &OpenCall) -> Result<(), GateError> {
+    let envelope = Envelope::seal(gate.scope().await?, &gate.parts.key, &open.claim);
+    match gate.submit(RawCommand::ClaimEffect(envelope)).await? {
+        Ok(Accepted::EffectClaimed(marker)) if marker == open.claim.marker => Ok(()),
+        Ok(_) => Err(Refused::NotOutstanding.into()),
+        Err(refusal) => Err(unavailable_if_temporary(refusal.into())),
+    }
+}
+
+/// Succeeds when the start is stored, and the answers of the actuator and the nodes are still fresh.
+async fn permit_start(
+    gate: &mut Gate,
+    state: &GateState<impl Store>,
+    permit: &Permit,
+    open: &OpenCall,
+) -> Result<(), GateError> {
+    let (claimed, started) = (
+        Monotonic::now(),
+        OpenCall {
+            stage: Stage::Started,
+            ..open.clone()
+        },
+    );
+    loop {
+        let attempt = async {
+            let scope = gate.scope().await?;
+            let asked = confirm_no_stop(gate, permit, &scope).await?;
+            state.put_call(&started)?;
+            failpoint::reach("effector.start");
+            fresh_until(gate, asked).map(drop)
+        };
+        match attempt.await {
+            Err(GateError::Unavailable(_)) if claimed.elapsed() < OUTAGE_TIME_MAX => {
+                state.put_call(open)?;
+                world::sleep(STOP_POLL_INTERVAL).await;
+            }
+            other => return other,
+        }
+    }
+}
+
+/// Asks whether the actuator holds the call. Needs no node.
+async fn ask_actuator(gate: &Gate, intent: &SovereignActionIntentV1) -> Result<(), GateError> {
+    let line = gate.roster_view.hold_line.as_ref();
+    let line = line.ok_or_else(|| {
+        GateError::Unavailable("hold_line_missing: no actuator is configured".into())
+    })?;
+    line.permits(intent, gate.bounds().hold_line_freshness)
+        .await
+}
+
+/// Waits until a stop covers the call, or until that has been unknown for too long.
+async fn stop_of(gate: &Gate, intent: &SovereignActionIntentV1) {
+    let mut permitted = Monotonic::now();
+    while permitted.elapsed() < SILENCE_MAX {
+        world::sleep(STOP_POLL_INTERVAL).await;
+        match ask_actuator(gate, intent).await {
+            Ok(()) => permitted = Monotonic::now(),
+            Err(GateError::Refused(_)) => return,
+            Err(_) => {}
+        }
+    }
+}
+
+/// Stores the end of a claimed call, reports it, and deletes the call.
+async fn report(
+    gate: &Gate,
+    state: &GateState<impl Store>,
+    open: OpenCall,
+    ending: Ending,
+) -> Result<(), GateError> {
+    let open = OpenCall {
+        stage: Stage::Ended(ending.clone()),
+        ..open
+    };
+    state.put_call(&open)?;
+    failpoint::reach("effector.report");
+    let (
+        Ending {
+            outcome,
+            detail,
+            result,
+        },
+        Job {
+            intent, payload, ..
+        },
+    ) = (ending, &open.job);
+    let observed_head = match outcome {
+        OutcomeKind::Done => payload.swap.new.clone(),
+        OutcomeKind::Failed => payload.swap.old.clone(),
+        OutcomeKind::OutcomeUnknown => Bytes::default(),
+    };
+    let what = format!(
+        "{} of intent {intent}: {outcome}: {detail}",
+        payload.call.action
+    );
+    let record = EffectOutcomeV1 {
+        transaction_id: open.claim.transaction_id,
+        marker: open.claim.marker,
+        claim_digest: Digest::of(&open.claim.to_canonical()),
+        outcome,
+        observed_head,
+        detail,
+        result_optional: result,
+    };
+    match gate.submit_outcome(&record).await? {
+        Ok(_) => gate.notify(&what),
+        // Persons have resolved the call, or a recovery has lost its claim.
+        Err(
+            refusal @ (Refusal::WrongState | Refusal::UnknownTransaction | Refusal::UnknownIntent),
+        ) => {
+            gate.notify(&format!(
+                "{what}; the journal did not accept this outcome: {refusal}"
+            ));
+        }
+        Err(refusal) => return Err(refusal.into()),
+    }
+    failpoint::reach("effector.forget");
+    Ok(state.forget_call(&open)?)
+}

@@ -1,0 +1,173 @@
+//! The loop and the shell of the services that carry out what the journal has committed: the relay and the effector.
+//!
+//! ```text
+//!   twice a second ─▶ one round ─▶ readiness        every minute, or SIGHUP ─▶ the gate's files and the roster again
+//! ```
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use redlatch_gate::GateError;
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_service::diagnostics::{Condition, Diagnostics};
+use redlatch_service::supervisor::{self, Notification};
+use redlatch_terminal::output::note;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+
+pub use crate::config::LoadedGate;
+use crate::watch::endpoint;
+
+/// Pause between two questions for work.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause after a round that has failed.
+pub const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// How often the roster and the gate's files are read again.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The signals and the diagnostics of one process.
+pub struct Shell {
+    /// Its readiness and its metrics.
+    pub diagnostics: Diagnostics,
+    hangup: Signal,
+    reloads: watch::Sender<()>,
+}
+
+impl Shell {
+    /// Begins to receive SIGHUP.
+    ///
+    /// # Errors
+    /// [`Failure`] if the process cannot receive signals.
+    pub fn new() -> Result<Shell, Failure> {
+        let hangup = signal(SignalKind::hangup());
+        let hangup = hangup
+            .map_err(|it| Failure::new(ExitCode::Error, format!("cannot receive signals: {it}")))?;
+        Ok(Shell {
+            diagnostics: Diagnostics::default(),
+            hangup,
+            reloads: watch::Sender::new(()),
+        })
+    }
+
+    /// A loop for a loaded gate. `/readyz` shows it under the name `part`.
+    pub fn rounds(&self, part: &'static str, config: &Path, loaded: &LoadedGate) -> Rounds {
+        let realm = loaded.gate.identity().repository.to_string();
+        Rounds {
+            ready: self
+                .diagnostics
+                .readiness
+                .condition(part, &format!("{realm}: not looked at yet")),
+            realm,
+            config: config.to_owned(),
+            reloads: self.reloads.subscribe(),
+            reloaded: None,
+            fault: None,
+        }
+    }
+
+    /// Serves the diagnostics, tells the supervisor that the process is ready, and passes on each SIGHUP until `work` ends.
+    ///
+    /// # Errors
+    /// [`Failure`] of `work`, or if an address cannot be used.
+    pub async fn serve(
+        mut self,
+        addresses: impl IntoIterator<Item = String>,
+        work: impl Future<Output = Result<(), Failure>>,
+    ) -> Result<(), Failure> {
+        let mut endpoints = Vec::new();
+        for address in addresses {
+            endpoints.push(endpoint(Some(&address), &self.diagnostics).await?);
+        }
+        world::spawn(supervisor::feed_watchdog());
+        // Fails only if there is no supervisor.
+        let _ = supervisor::notify(Notification::Ready);
+        let reloading = async {
+            while self.hangup.recv().await.is_some() {
+                self.reloads.send_replace(());
+            }
+        };
+        tokio::select! {
+            biased;
+            ended = work => ended,
+            () = reloading => Ok(()),
+        }
+    }
+}
+
+/// One loop of a service. It shows its health in the readiness, and logs each change.
+pub struct Rounds {
+    realm: String,
+    config: PathBuf,
+    /// Changes at each SIGHUP, and closes with the shell.
+    reloads: watch::Receiver<()>,
+    reloaded: Option<Monotonic>,
+    ready: Condition,
+    fault: Option<String>,
+}
+
+impl Rounds {
+    /// Repeats `round` until the shell ends. Its second argument says whether the gate was just read again.
+    pub async fn repeat(
+        mut self,
+        mut loaded: LoadedGate,
+        mut round: impl AsyncFnMut(&mut LoadedGate, bool) -> Result<(), GateError>,
+    ) {
+        let ended = self.ended();
+        let rounds = async {
+            loop {
+                let is_reloaded = self.reload(&mut loaded).await;
+                let fault = round(&mut loaded, is_reloaded).await.err();
+                let pause = if fault.is_some() {
+                    RETRY_PAUSE
+                } else {
+                    POLL_INTERVAL
+                };
+                self.show(fault.map(|it| it.to_string()));
+                world::sleep(pause).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = ended => {}
+            () = rounds => {}
+        }
+    }
+
+    /// Resolves when the shell ends.
+    pub(crate) fn ended(&self) -> impl Future<Output = ()> + use<> {
+        let mut reloads = self.reloads.clone();
+        async move { while reloads.changed().await.is_ok() {} }
+    }
+
+    /// Reads the gate's files and the roster again, after a minute or a SIGHUP. Returns whether that was due.
+    pub(crate) async fn reload(&mut self, loaded: &mut LoadedGate) -> bool {
+        let is_due = self
+            .reloaded
+            .is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL)
+            || self.reloads.has_changed().unwrap_or(false);
+        if is_due {
+            self.reloaded = Some(Monotonic::now());
+            self.reloads.mark_unchanged();
+            match LoadedGate::open(&self.config).await {
+                Ok(opened) => *loaded = opened,
+                Err(failure) => note(&format!(
+                    "redlatch: {}: keeping the previous configuration: {}",
+                    self.realm, failure.text
+                )),
+            }
+        }
+        is_due
+    }
+
+    pub(crate) fn show(&mut self, fault: Option<String>) {
+        match &fault {
+            Some(text) => self.ready.unmet(format!("{}: {text}", self.realm)),
+            None => self.ready.met(),
+        }
+        if let Some(text) = fault.as_ref().filter(|_| fault != self.fault) {
+            note(&format!("redlatch: {}: {text}", self.realm));
+        }
+        self.fault = fault;
+    }
+}

@@ -1,0 +1,164 @@
+//! Guarded calls: an agent asks an effector to run one of its actions, with exactly these arguments and files.
+
+use minicbor::{Decode, Encode};
+
+use super::action::{ActionPayload, ExternalResource, SwapPayload};
+use super::admission::RepositoryV1;
+use super::base::Text;
+use super::governance::ConstitutionV1;
+use crate::bytes::{Bytes, Digest};
+use crate::codec::Canonical;
+use crate::ids::Name;
+use crate::limits::CALL_PARAMETERS_MAX;
+
+/// How the URL of a realm begins whose gate is an effector. `host:port` follows.
+pub const EFFECTOR_SCHEME: &str = "effector://";
+
+/// How the path of every resource begins that calls change.
+pub const CALLS: &str = "calls/";
+
+/// One call of an effector's action.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CallV1 {
+    /// The action's name at the effector.
+    #[n(0)]
+    pub action: Name,
+    /// Digest of the action's definition.
+    #[n(1)]
+    pub definition_digest: Digest,
+    /// The arguments, ascending by name.
+    #[n(2)]
+    pub arguments: Vec<CallArgumentV1>,
+    /// The input files, ascending by name.
+    #[n(3)]
+    pub inputs: Vec<CallInputV1>,
+}
+
+/// An argument of a call. The journal keeps it for ever.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CallArgumentV1 {
+    /// Its name in the definition.
+    #[n(0)]
+    pub name: Text,
+    /// Its value.
+    #[n(1)]
+    pub value: Text,
+}
+
+/// An input file of a call. Only the effector has its content.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CallInputV1 {
+    /// Its name in the definition.
+    #[n(0)]
+    pub name: Text,
+    /// SHA-256 of its content.
+    #[n(1)]
+    pub digest: Digest,
+    /// Its size.
+    #[n(2)]
+    pub bytes: u64,
+}
+
+/// Payload of a call, in the class `external_effect`.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CallPayload {
+    /// The resource. Its new head is the digest of its old head and the call.
+    #[n(0)]
+    pub swap: SwapPayload,
+    /// The call.
+    #[n(1)]
+    pub call: CallV1,
+}
+
+/// What the program of a call has left.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CallResultV1 {
+    /// Its exit code. `None` after a signal, and for the tool of an MCP server.
+    #[n(0)]
+    pub exit_code_optional: Option<u64>,
+    /// SHA-256 of its output, as the proposer gets it.
+    #[n(1)]
+    pub output_digest: Digest,
+}
+
+/// Whether an argument or input may have this name.
+pub fn is_parameter_name(name: &str) -> bool {
+    let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"_-".contains(&it);
+    name.starts_with(|it: char| it.is_ascii_alphabetic())
+        && name.len() <= 64
+        && name.bytes().all(is_allowed)
+}
+
+impl CallV1 {
+    /// The value of an argument.
+    pub fn argument(&self, name: &str) -> Option<&str> {
+        let found = self.arguments.iter().find(|it| it.name.as_str() == name);
+        found.map(|it| it.value.as_str())
+    }
+
+    fn head_after(&self, old: &Bytes) -> Bytes {
+        let parts: [&[u8]; 3] = [
+            b"redlatch/v1/call-head\0",
+            &old.to_canonical(),
+            &self.to_canonical(),
+        ];
+        Bytes(Digest::of_parts(&parts).0.to_vec())
+    }
+}
+
+impl CallPayload {
+    /// The call on a resource that has the head `old`.
+    pub fn new(resource: ExternalResource, old: Bytes, call: CallV1) -> CallPayload {
+        let new = call.head_after(&old);
+        CallPayload {
+            swap: SwapPayload { resource, old, new },
+            call,
+        }
+    }
+
+    /// Whether the resource is one of calls, the new head follows from the call, and no name is invalid or repeated.
+    pub fn is_valid(&self) -> bool {
+        let are_valid = |names: Vec<&str>| {
+            names.len() <= CALL_PARAMETERS_MAX
+                && names.is_sorted_by(|a, b| a < b)
+                && names.into_iter().all(is_parameter_name)
+        };
+        let call = &self.call;
+        self.swap.resource.path.as_str().starts_with(CALLS)
+            && self.swap.new == call.head_after(&self.swap.old)
+            && are_valid(call.arguments.iter().map(|it| it.name.as_str()).collect())
+            && are_valid(call.inputs.iter().map(|it| it.name.as_str()).collect())
+    }
+}
+
+impl ActionPayload {
+    /// The payload of a call, if the action is one.
+    pub fn call(&self) -> Option<&CallPayload> {
+        let ActionPayload::Call(call) = self else {
+            return None;
+        };
+        Some(call)
+    }
+}
+
+impl ConstitutionV1 {
+    /// Whether only persons decide this effect, whatever a grant says. Landings have named checks and protections instead.
+    pub fn reserves(&self, payload: &ActionPayload) -> bool {
+        let mut reserved = self.reserved_resources.iter();
+        payload.class().is_external()
+            && payload.land().is_none()
+            && reserved.any(|it| payload.resource().covered_by(it))
+    }
+}
+
+impl RepositoryV1 {
+    /// `host:port` of the effector, if this is the realm of one.
+    pub fn effector_address(&self) -> Option<&str> {
+        self.url.as_str().strip_prefix(EFFECTOR_SCHEME)
+    }
+}

@@ -1,0 +1,50 @@
+//! The programs behind the simulated effectors. A start is recorded like the move of a ref, so the invariants of gates
+//! watch it.
+
+use std::time::Duration;
+
+use redlatch_gate::effector::{Ending, Job, Programs};
+use redlatch_link::world;
+use redlatch_types::IntentDigest;
+use redlatch_types::records::OutcomeKind;
+
+use crate::history::{AllowedPush, RefMove};
+use crate::process::Stage;
+use crate::trace::Who;
+
+/// How long the preparation of a call takes, and its program.
+const STEP_TIME: Duration = Duration::from_secs(1);
+
+pub(crate) struct SimPrograms(pub(crate) Stage);
+
+impl Programs for SimPrograms {
+    type Prepared = IntentDigest;
+
+    async fn prepare(&self, job: &Job) -> Result<IntentDigest, String> {
+        self.0.history().gate.calls.insert(job.intent);
+        world::sleep(STEP_TIME).await;
+        Ok(job.intent)
+    }
+
+    async fn run(&self, intent: IntentDigest, _: impl Future<Output = ()>) -> Ending {
+        let at_us = self.0.now_us();
+        self.0
+            .note(Who::World, format_args!("the program of {intent} starts"));
+        self.0.history().gate.let_through.push(AllowedPush {
+            at_us,
+            intent,
+            asks_actuator: true,
+        });
+        self.0.history().gate.moved.push(RefMove {
+            at_us,
+            intent,
+            is_rollback: false,
+        });
+        world::sleep(STEP_TIME).await;
+        Ending::new(OutcomeKind::Done, "simulated")
+    }
+
+    async fn recover(&self, _: &Job) -> Ending {
+        Ending::new(OutcomeKind::OutcomeUnknown, "simulated")
+    }
+}
