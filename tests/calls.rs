@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
-use redlatch_tests::process::{Answer, Process, command};
+use redlatch_tests::process::{Answer, Process, command, page};
 use redlatch_tests::steps::Failpoints;
 use redlatch_tests::{binary, eventually};
 use rustix::process::Signal;
@@ -189,6 +189,22 @@ impl Ops {
         });
     }
 
+    /// Waits until the effector has finished with its calls, so that none reaches the next failpoint.
+    fn await_idle(&self) {
+        let config: toml::Table = fs::read_to_string(self.folder.join("gate.toml"))
+            .expect("readable")
+            .parse()
+            .expect("TOML");
+        let address = config["diagnostics"]
+            .as_str()
+            .and_then(|it| it.parse().ok())
+            .expect("an address");
+        eventually("the effector is idle", STEP_TIMEOUT, || {
+            let is_ready = page(address, "/readyz")?.0 == 200;
+            (is_ready && page(address, "/metrics")?.1.contains("open_calls_count 0")).then_some(())
+        });
+    }
+
     fn raise(&self, scope: &str) {
         self.organism
             .tool_as(
@@ -218,7 +234,7 @@ fn text(value: &Value) -> String {
 
 #[test]
 fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
-    let ops = Ops::of(Organism::start("calls"));
+    let mut ops = Ops::of(Organism::start("calls"));
     let call = format!(
         "deploy --arg word=one --input file={}",
         ops.organism.file("input", "approved")
@@ -242,7 +258,11 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
     ops.organism
         .approve("approver", &intent)
         .assert_exit(0, &shown);
-    let frozen = ops.organism.last_leaf("frozen").expect("a freeze");
+    let frozen = eventually("a freeze", STEP_TIMEOUT, || {
+        ops.organism
+            .last_leaf("frozen")
+            .filter(|it| it["fields"]["intent"] == *intent)
+    });
     assert!(
         text(&frozen["fields"]["call"]).contains(" word=\"one\" file@"),
         "{frozen}"
@@ -252,10 +272,9 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
         done["output"], "token [masked], input approved, leaked nothing\n",
         "{done:#}"
     );
-    let leaf = ops
-        .organism
-        .last_leaf("effect_reported")
-        .expect("an outcome")["fields"]
+    let leaf = eventually("an outcome", STEP_TIMEOUT, || {
+        ops.organism.last_leaf("effect_reported")
+    })["fields"]
         .clone();
     assert_eq!(
         (&leaf["exit_code"], &leaf["output_digest"]),
@@ -281,7 +300,7 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
         .land(&ops.organism.commit("a"), LAND_TIMEOUT_S)
         .assert_exit(0, &[]);
     bad_calls_are_refused(&ops);
-    a_changed_input_or_definition_does_not_start(&ops, &call);
+    a_changed_input_or_definition_does_not_start(&mut ops, &call);
     failures_are_told_apart(&ops);
 }
 
@@ -303,16 +322,18 @@ fn bad_calls_are_refused(ops: &Ops) {
     }
 }
 
-fn a_changed_input_or_definition_does_not_start(ops: &Ops, call: &str) {
+fn a_changed_input_or_definition_does_not_start(ops: &mut Ops, call: &str) {
     let intent = ops.propose(&call.replace("=one", "=two"));
+    ops.kill();
+    ops.organism
+        .approve("approver", &intent)
+        .assert_exit(0, &[]);
     let inputs =
         fs::read_dir(ops.folder.join("state/inputs").join(hex::encode("agent"))).expect("inputs");
     inputs
         .flatten()
         .for_each(|it| fs::write(it.path(), "changed").expect("writable"));
-    ops.organism
-        .approve("approver", &intent)
-        .assert_exit(0, &[]);
+    ops.start();
     ops.wait(&intent)
         .assert_exit(REFUSED, &["not started", "the input file"]);
 
@@ -377,6 +398,7 @@ fn no_crash_and_no_second_effector_starts_a_call_twice() {
         if code == UNKNOWN {
             ops.resolve(&ended);
         }
+        ops.await_idle();
     }
 
     let intent = ops.approved("plain --arg word=held");
@@ -413,6 +435,7 @@ fn a_copy_of_the_effector_loses_the_claim(ops: &mut Ops) {
         config.insert(key.to_owned(), format!("127.0.0.1:{}", free_port()).into());
         fs::write(copy.join(file), config.to_string()).expect("writable");
     }
+    fs::remove_file(copy.join("log")).expect("removable");
     let of_copy = Failpoints::of(copy.clone());
     of_copy.arm("effector.claim");
     let second = ops.spawn(&copy);

@@ -128,7 +128,7 @@ impl Client {
         let mut shown = String::new();
         let again = format!("redlatch effect wait {intent}");
         loop {
-            let report = match self.intent(intent).await {
+            let report = match current_report(self, intent).await {
                 Err(failure)
                     if failure.code == ExitCode::Unavailable && Monotonic::now() < until =>
                 {
@@ -409,6 +409,21 @@ async fn stage(
         payload = CallPayload::new(payload.swap.resource, Bytes(head), payload.call);
     }
     Ok(ActionPayload::Call(Box::new(payload)))
+}
+
+/// What has happened to a call, by a node that is not behind.
+async fn current_report(client: &Client, intent: IntentDigest) -> Result<IntentReport, Failure> {
+    let look = async || {
+        let client = client.for_call().await?;
+        // The node that answers has caught up, and gets the next questions.
+        client.signed_status().await?;
+        client.intent(intent).await
+    };
+    // A report has parts of several moments. The call's own outcome can then look like a moved head.
+    match look().await? {
+        report if report.state == "refused" => look().await,
+        report => Ok(report),
+    }
 }
 
 /// How far a call is. An outcome counts only with its proof.

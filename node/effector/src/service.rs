@@ -147,6 +147,8 @@ impl Round<'_> {
                 .show(&self.credentials.validity(), world::now_unix_ms());
             self.calls.host.folder.remove_old();
         }
+        // A call that ends while the nodes answer is still in their list.
+        let earlier = self.calls.running.borrow().clone();
         let (calls, mut open) = (
             self.calls,
             open_calls(&loaded.gate, &self.calls.state).await?,
@@ -156,7 +158,7 @@ impl Round<'_> {
             .faults
             .borrow_mut()
             .retain(|it, _| open.due.contains(it));
-        for intent in open.due {
+        for intent in open.due.into_iter().filter(|it| !earlier.contains(it)) {
             let mut running = calls.running.borrow_mut();
             if running.len() < CALLS_MAX && running.insert(intent) {
                 // The receiver outlives the rounds.
@@ -174,8 +176,7 @@ impl Round<'_> {
                 return Err(usage(mistake).into());
             }
         }
-        open.foreign
-            .retain(|it| !calls.running.borrow().contains(it));
+        open.foreign.retain(|it| !earlier.contains(it));
         match open.foreign.first() {
             None => Ok(()),
             Some(intent) => Err(usage(format!(

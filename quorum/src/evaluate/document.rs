@@ -172,7 +172,11 @@ fn payload(it: &ActionPayload) -> Value {
         | ActionPayload::BlockRatify(it)
         | ActionPayload::BlockArchive(it)
         | ActionPayload::ExternalEffect(it) => swap(it),
-        ActionPayload::Call(it) => call(it),
+        ActionPayload::Call(it) => {
+            let mut members = swap(&it.swap);
+            members["call"] = call(&it.call);
+            members
+        }
         ActionPayload::ConstitutionAmend(it) => {
             fields!(
                 &**it,
@@ -286,8 +290,8 @@ fn swap(it: &SwapPayload) -> Value {
     )
 }
 
-/// A call has the members of every other external effect, and `call`.
-fn call(it: &CallPayload) -> Value {
+/// A guarded call.
+pub(super) fn call(it: &CallV1) -> Value {
     let argument = |it: &CallArgumentV1| {
         fields!(
             it,
@@ -307,17 +311,15 @@ fn call(it: &CallPayload) -> Value {
             }
         )
     };
-    let mut members = swap(&it.swap);
-    members["call"] = fields!(
-        &it.call,
+    fields!(
+        it,
         CallV1 {
             action: text,
             definition_digest: text,
             arguments: list(argument),
             inputs: list(input),
         }
-    );
-    members
+    )
 }
 
 fn constitution(it: &ConstitutionV1) -> Value {

@@ -6,7 +6,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Digest};
 
 use super::*;
-use crate::evaluate::testing::{changed_case, genesis_grants, land_case};
+use crate::evaluate::testing::{call_case, changed_case, genesis_grants, land_case};
 use crate::evaluate::{BallotCount, BallotHistory};
 
 fn case() -> Case {
@@ -339,31 +339,7 @@ fn a_head_of_any_length_is_text() {
 
 #[test]
 fn policies_and_other_evaluators_see_a_call_itself() {
-    use redlatch_types::records::{
-        CallArgumentV1, CallInputV1, CallPayload, CallV1, ExternalResource, Text,
-    };
-
-    let call = CallV1 {
-        action: "publish".parse().expect("a name"),
-        definition_digest: Digest::ZERO,
-        arguments: vec![CallArgumentV1 {
-            name: Text::lossy("tag"),
-            value: Text::lossy("next"),
-        }],
-        inputs: vec![CallInputV1 {
-            name: Text::lossy("package"),
-            digest: Digest::ZERO,
-            bytes: 1,
-        }],
-    };
-    let resource = ExternalResource {
-        realm: "ops".parse().expect("a name"),
-        path: Text::lossy("calls/npm"),
-    };
-    let payload = ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
-    let called = changed_case(&[1; 20], &[2; 20], vec![], |it, _| {
-        (it.action, it.payload) = (payload.class(), payload.clone())
-    });
+    let called = call_case();
     let has = |kind: &str, name: &str, pattern: &str| {
         let values = format!("context.call.{kind}");
         format!(

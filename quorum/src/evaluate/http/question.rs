@@ -5,7 +5,7 @@ use redlatch_types::records::ResourceRef;
 use redlatch_types::{Digest, Scope};
 use serde::Serialize;
 
-use crate::evaluate::Case;
+use crate::evaluate::{Case, document};
 
 /// The question. Digests and heads are in hex. Times are in milliseconds of state time.
 #[derive(Serialize)]
@@ -23,6 +23,9 @@ struct Question<'a> {
     /// Heads of the resource. `null` for changes of the organism itself.
     old: Option<String>,
     new: Option<String>,
+    /// Absent unless the action is a guarded call.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    call: Option<serde_json::Value>,
     proposer: &'a str,
     caller: &'a str,
     authority: &'a str,
@@ -61,6 +64,7 @@ pub(super) fn of(case: &Case, scope: Scope) -> Vec<u8> {
         resource: resource(&changed),
         old: heads.map(|(old, _)| hex::encode(&old.0)),
         new: heads.map(|(_, new)| hex::encode(&new.0)),
+        call: intent.payload.call().map(|it| document::call(&it.call)),
         proposer: intent.proposer_subject_id.as_str(),
         caller: intent.caller_subject_id.as_str(),
         authority: intent.decision_subject_id.as_str(),
