@@ -609,12 +609,16 @@ fn a_call_that_a_backup_shows_as_committed_does_not_run_again_after_a_recovery()
         .arg(ops.organism.organism_folder());
     ops.kill();
     let mut dev = Process::start(&mut dev, Path::new(&ops.organism.path("dev.log")));
-    eventually("the stop path works again", STEP_TIMEOUT, || {
-        let status = ops.organism.tool(&["status"]);
-        (status.out + &status.err)
-            .contains("tested successfully")
-            .then_some(())
-    });
+    eventually(
+        "the new history is proven, and the stop path works",
+        STEP_TIMEOUT,
+        || {
+            let status = ops.organism.tool(&["status"]);
+            let shown = status.out + &status.err;
+            (shown.contains("tested successfully") && !shown.contains("unproven roster change"))
+                .then_some(())
+        },
+    );
     ops.organism
         .propose_and_approve(&["reset", "--cause", "the nodes are new"]);
     eventually("all processes are ready", STEP_TIMEOUT, || {
