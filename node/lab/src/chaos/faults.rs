@@ -184,8 +184,13 @@ impl Injector {
         Ok(())
     }
 
-    /// Admits and starts the spare node in the place of a dead one. A RED may void the admission, so it is repeated.
-    pub(super) async fn replace(&self, dead: &str) -> Result<(), Failure> {
+    /// Admits and starts the spare node in the place of a dead one. A RED that comes first blocks the admission
+    /// until `reopen` has reset it.
+    pub(super) async fn replace(
+        &self,
+        dead: &str,
+        reopen: impl AsyncFn() -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
         let spare = hosts::spare(self.nodes);
         let line = format!(
             "--dir {FOLDER} admit {spare} --new node --replaces {dead} --address {}",
@@ -193,9 +198,11 @@ impl Injector {
         );
         let tool = system::sibling("redlatch")?;
         retry(async || {
-            system::succeed(Command::new(&tool).args(line.split(' ')))
-                .await
-                .map(drop)
+            let admitted = system::succeed(Command::new(&tool).args(line.split(' '))).await;
+            if admitted.is_err() {
+                reopen().await?;
+            }
+            admitted.map(drop)
         })
         .await?;
         self.hosts.add(&spare).await?;

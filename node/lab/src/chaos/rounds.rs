@@ -389,7 +389,11 @@ impl Run {
                 let _ = self.people.await_all_hosts(log).await;
             }
         } else if fault.kind == Kind::Replace {
-            self.injector.replace(&injection.victims[0]).await?;
+            self.injector
+                .replace(&injection.victims[0], async || {
+                    self.people.reopen(log).await
+                })
+                .await?;
         } else {
             world::sleep(FAULT_TIME).await;
         }
