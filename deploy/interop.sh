@@ -27,7 +27,7 @@ if [ ! -x "$opentofu/bin/tofu" ]; then conda "$opentofu" "opentofu=$tofu"; fi
 
 of_pypi=(mcp==2.4.1 schemathesis==4.32.5 mypy==2.5.0 ruff==0.17.8)
 of_npm=(@modelcontextprotocol/sdk@1.32.3 typescript@7.1.2 @types/node@20.19.43 prettier@3.10.3
-    verdaccio@6.8.0 @modelcontextprotocol/server-filesystem@2026.8.31)
+    verdaccio@6.8.0 @modelcontextprotocol/server-filesystem@2026.8.31 playwright-core@1.66.1 axe-core@4.14.1)
 export AGENT_CLIENTS="$CARGO_TARGET_DIR/interop/agents"
 if [ "$(cat "$AGENT_CLIENTS/installed" 2>/dev/null)" != "${of_pypi[*]} ${of_npm[*]}" ]; then
     rm -rf "$AGENT_CLIENTS"

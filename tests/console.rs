@@ -193,7 +193,12 @@ fn open_intent(page: &Page<'_>, console: &Console, intent: &str) {
     page.open(&format!("{}/intents/{intent}", console.origin));
 }
 
-/// Waits for an intent that persons must decide, on the overview. Opens its page.
+/// Keeps the page as it is, as if the person were faster than its next update.
+fn pause_updates(page: &Page<'_>) {
+    page.evaluate("void (replace = () => {})");
+}
+
+/// Waits for an intent that persons must decide, in the inbox. Opens its page.
 fn open_waiting_intent(page: &Page<'_>, console: &Console) {
     page.open(&console.origin);
     page.click("[data-waiting] a");
@@ -202,7 +207,7 @@ fn open_waiting_intent(page: &Page<'_>, console: &Console) {
 
 #[test]
 fn a_person_decides_and_stops_in_a_browser() {
-    let fixture = Fixture::start();
+    let mut fixture = Fixture::start();
     // The person enrols and decides through `ssh -L`. The second console is on the browser's own computer.
     let ssh = forward(&fixture.folder, fixture.port);
     let port = fixture.port;
@@ -229,6 +234,8 @@ fn a_person_decides_and_stops_in_a_browser() {
     open_intent(&page, &console, &intent);
     page.click("#approve");
     page.wait_for_text("#problem", "do not work at");
+    fixture.organism.kill("v3");
+    page.wait_for_text("#strip", "verifier v3: silent");
     the_button_stops_everything(&fixture.organism, &page, &console);
     console.stop();
 }
@@ -245,14 +252,13 @@ fn a_person_reads_a_commit_and_lands_it(
         let landing = scope.spawn(|| organism.land(&commit, LAND_TIMEOUT_S));
         page.open(&console.origin);
         page.wait_for("it waits", "document.querySelector('[data-waiting]')");
-        page.renew_picture("waiting", 476);
         open_waiting_intent(page, console);
-        page.renew_picture("decision", 1_300);
         let text = page.text("main");
         for part in [
             "agent",
             "refs/heads/main",
             "greeting.txt",
+            "no named check",
             "<script>document.title='forged'</script>",
             "\\u{202e}\\u{200b}",
         ] {
@@ -262,6 +268,7 @@ fn a_person_reads_a_commit_and_lands_it(
         let device = connect(page, phone);
         page.click("#approve");
         page.wait_for_text("#outcome", "approved: 1 of 1 persons");
+        page.wait_for_text("#state", "done");
         page.remove_authenticator(&device);
         let landed = landing.join().expect("the task must end");
         landed.assert_exit(0, &["approved by approver"]);
@@ -300,6 +307,7 @@ fn a_person_answers_about_a_mission(
     page.wait_for_text("#live", "Mission m1, in the slot");
     page.open(&format!("{}/missions/m1", console.origin));
     page.type_into("#reason", "only a trial");
+    page.click("#other-answers > summary");
     page.click("[data-answer=cancelled]");
     page.wait_for_text("#outcome", "cancelled: recorded as event");
     let shown = organism.tool_as("agent", &[], &["mission", "show", "m1"]);
@@ -317,7 +325,6 @@ fn a_person_declines(fixture: &Fixture, page: &Page<'_>, console: &Console, lapt
         "the intent waits",
         "document.querySelector('[data-waiting]')",
     );
-    page.renew_picture("console", 900);
     open_intent(page, console, &intent);
 
     // A device without a passkey, and a text that changed after it was read.
@@ -334,6 +341,7 @@ fn a_person_declines(fixture: &Fixture, page: &Page<'_>, console: &Console, lapt
     page.type_into("#decline-reason", "not during the release");
     page.press_enter();
     page.wait_for_text("#outcome", "declined: other persons can still approve it");
+    pause_updates(page);
     let declined = fixture.organism.tool_as(
         "deputy",
         &[],
@@ -368,6 +376,7 @@ fn each_refusal_says_why(
     // An intent that ends while its page is open.
     let short = fixture.propose("runner-4", 10);
     open_intent(page, console, &short);
+    pause_updates(page);
     eventually("the intent ends", STEP_TIMEOUT, || {
         let shown = organism.tool(&["-o", "json", "intent", "show", &short]);
         (shown.json()["state"] != "undecided").then_some(())
@@ -387,6 +396,9 @@ fn the_button_stops_everything(organism: &Organism, page: &Page<'_>, console: &C
     page.click("#red > summary");
     page.type_into("#red-reason", "strange deployments");
     page.click("#raise-red");
-    page.wait_for_text("#outcome", "RED 1 stops everything");
-    page.wait_for_text("#live", "everything");
+    page.wait_for_text("#stop-outcome", "RED 1 stops everything");
+    page.wait_for_text("#live", "covers everything. By approver");
+    page.wait_for_text("#live", "strange deployments");
+    let shown = organism.tool(&["-o", "json", "red", "show"]).json();
+    assert_eq!(shown["latches"][0]["ordered_by"], "approver", "{shown}");
 }

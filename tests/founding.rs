@@ -360,7 +360,7 @@ impl Story {
         page.click("#red > summary");
         page.type_into("#red-reason", "the first drill");
         page.click("#raise-red");
-        page.wait_for_text("#outcome", "RED 1 stops everything");
+        page.wait_for_text("#stop-outcome", "RED 1 stops everything");
         eventually("the stop is complete", STEP_TIMEOUT, || {
             let stops = self.ask("red show");
             let open = stops["outbox"]["open"].as_array()?;

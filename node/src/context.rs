@@ -16,7 +16,7 @@ use crate::disk::DiskMonitor;
 use crate::dispatch::Dispatch;
 use crate::metrics::NodeMetrics;
 use crate::pending_reds::PendingReds;
-use crate::presence::Presence;
+use crate::presence::{LastCalls, Presence};
 use crate::service::StateDigestCache;
 
 /// Most client commands whose signatures are checked at once. More would not be faster, and every
@@ -51,6 +51,7 @@ pub(crate) struct NodeContext<E> {
     pub(crate) dispatch: Mutex<Dispatch>,
     /// Which agents have called recently.
     pub(crate) presence: Mutex<Presence>,
+    pub(crate) last_calls: LastCalls,
     /// Clients for verifiers and sentinel. Set by `NodeProcess::coordinate`.
     pub(crate) parties: OnceLock<Arc<PartyClients>>,
     /// Whether too few witnesses have cosigned the last head that this node sent them.

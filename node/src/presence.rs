@@ -1,9 +1,11 @@
-//! The connections of agents that have called recently. Only this node's memory has them, and no decision reads them.
+//! The agents and services that have called recently. Only this node's memory has them, and no decision reads them.
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use redlatch_link::world::Monotonic;
+use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::v1;
 
 /// How long a silent connection counts as present.
@@ -55,7 +57,6 @@ impl Presence {
             connections.retain(|(_, at)| now.since(*at) < TIME_TO_LIVE);
             !connections.is_empty()
         });
-        let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         let present = self.0.iter().flat_map(|(subject, connections)| {
             connections.iter().map(move |(connection, at)| v1::Present {
                 subject: subject.clone(),
@@ -66,6 +67,36 @@ impl Presence {
         });
         present.take(LISTED_MAX).collect()
     }
+}
+
+/// When each service has called last. Persons may not ask the services themselves.
+#[derive(Debug, Default)]
+pub(crate) struct LastCalls(Mutex<BTreeMap<PeerIdentity, Monotonic>>);
+
+impl LastCalls {
+    /// Notes an accepted call, if a service has made it.
+    pub(crate) fn note(&self, caller: &PeerIdentity) {
+        if matches!(caller.role, Role::Node | Role::Client | Role::Operator) {
+            return;
+        }
+        let mut calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if calls.len() < LISTED_MAX || calls.contains_key(caller) {
+            calls.insert(caller.clone(), Monotonic::now());
+        }
+    }
+
+    pub(crate) fn list(&self) -> Vec<v1::LastCall> {
+        let calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let listed = calls.iter().map(|(party, at)| v1::LastCall {
+            party: format!("{}/{}", party.role, party.name),
+            age_ms: ms(at.elapsed()),
+        });
+        listed.collect()
+    }
+}
+
+fn ms(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -169,6 +169,7 @@ impl<E: Engine> NodeProcess<E> {
             support: Mutex::default(),
             dispatch: Mutex::default(),
             presence: Mutex::default(),
+            last_calls: Default::default(),
             parties: OnceLock::new(),
             witnesses_missing: AtomicBool::new(false),
             state_digest_cache: StateDigestCache::default(),

@@ -55,6 +55,7 @@ impl<E: Engine> AuthorityService<E> {
                 .raft
                 .read(|state| access::check(&state.authority, &caller, access))?;
         }
+        self.0.last_calls.note(&caller);
         Ok(caller)
     }
 }
@@ -188,6 +189,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         }
         Ok(Response::new(v1::PresenceResponse {
             present: presence.list(now),
+            last_calls: self.0.last_calls.list(),
         }))
     }
 

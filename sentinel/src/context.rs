@@ -32,10 +32,10 @@ use redlatch_types::event::{ChainPlace, Event};
 use redlatch_types::policy::Policy;
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
-use redlatch_types::records::{RaiseOrderV1, RedScope, SentinelVerdictV1};
+use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelVerdictV1};
 use redlatch_types::{
     Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey,
-    Refusal, Signed, SigningKey,
+    Refusal, Signed, SigningKey, SubjectId,
 };
 use redlatch_watch::beats::BeatCounter;
 use redlatch_watch::outbox::{Effect, Forgotten, Head, Memory, Progress, RedRequest};
@@ -299,7 +299,7 @@ impl<S: Store> SentinelContext<S> {
         self: &Arc<Self>,
         order: &[u8],
     ) -> Result<(OutboxEpoch, Option<Envelope>), RequestError> {
-        let order = self.verify_order(order)?;
+        let (order, officer) = self.verify_order(order)?;
         let id = order.record().order_id;
         let _current = self.current_order.lock().await;
         if let Some(number) = self.red_for_order(id).await? {
@@ -308,14 +308,14 @@ impl<S: Store> SentinelContext<S> {
         }
         failpoint::reach("sentinel.ordered");
         let raised = self.update(|state, now, out| {
-            let request = red_request(order.record(), state.state_time);
+            let request = red_request(order.record(), &officer, state.state_time);
             let numbers = state.outbox.handle_reds(vec![request], now, out);
             let number = numbers.first().copied().unwrap_or_default();
             (number, state.red(number))
         });
         let (number, red) = raised.await?;
         self.metrics.raised(Cause::Order);
-        tracing::warn!(outbox_epoch = %number, reason = %order.record().reason, "RED raised by a signed order");
+        tracing::warn!(outbox_epoch = %number, %officer, reason = %order.record().reason, "RED raised by a signed order");
         failpoint::reach("sentinel.chained");
         let store = self.store.clone();
         let written = world::blocking(move || store::keep_order(&store, &id, number)).await;
@@ -326,7 +326,10 @@ impl<S: Store> SentinelContext<S> {
 
     /// Opens the order. Only an enrolled operator or person may sign it, for this organism. Agents
     /// can connect too, so their orders are refused before the slow check of the signature.
-    fn verify_order(&self, order: &[u8]) -> Result<Signed<RaiseOrderV1>, RequestError> {
+    fn verify_order(
+        &self,
+        order: &[u8],
+    ) -> Result<(Signed<RaiseOrderV1>, SubjectId), RequestError> {
         let refused = |refusal, why: &str| RequestError::refused(refusal, why);
         let envelope = Envelope::from_canonical(order).map_err(|_| {
             refused(
@@ -340,10 +343,10 @@ impl<S: Store> SentinelContext<S> {
                 "the order is for another organism",
             ));
         }
-        if !self.officers().may_order(&envelope.key) {
+        let Some(officer) = self.officers().name_of(&envelope.key).cloned() else {
             let why = "the signer is not an enrolled operator or person";
             return Err(refused(Refusal::Unauthorized, why));
-        }
+        };
         let signed = envelope.open::<RaiseOrderV1>().map_err(|_| {
             refused(
                 Refusal::BadSignature,
@@ -353,7 +356,7 @@ impl<S: Store> SentinelContext<S> {
         if signed.record().reason.as_str().trim().is_empty() {
             return Err(refused(Refusal::NotCanonical, "the order gives no reason"));
         }
-        Ok(signed)
+        Ok((signed, officer))
     }
 
     /// The RED that this order has caused. `None` if the order is new.
@@ -665,12 +668,12 @@ pub(crate) const NOTHING_KNOWN: KnownV1 = KnownV1 {
 };
 
 /// The request to the outbox that follows from an order.
-fn red_request(order: &RaiseOrderV1, issued_at: u64) -> RedRequest {
+fn red_request(order: &RaiseOrderV1, officer: &SubjectId, issued_at: u64) -> RedRequest {
     let mut verbs = order.verbs.clone();
     verbs.sort();
     verbs.dedup();
     RedRequest {
-        verdict_id: order.order_id,
+        verdict_id: RedVerdictV1::id_of_order(&order.order_id, officer),
         scope: order.scope.clone(),
         verbs,
         rollback_plan: order.rollback_candidate_plan_digest_optional,

@@ -68,7 +68,7 @@ const EDGES: [(&str, &[&str]); 31] = [
     (
         "redlatch-console",
         &[
-            "types", "proto", "link", "journal", "model", "client", "terminal",
+            "types", "proto", "link", "journal", "gate", "model", "client", "terminal",
         ],
     ),
     (

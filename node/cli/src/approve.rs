@@ -8,6 +8,7 @@ use redlatch_client::answer::{Advice, Approved, Declined};
 use redlatch_client::approve;
 use redlatch_client::approve::decline::{self, what_follows};
 use redlatch_client::approve::person::Question;
+use redlatch_client::call::preview::InputPreview;
 use redlatch_client::{Client, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_terminal::{Common, Done, screen};
@@ -104,11 +105,29 @@ async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure>
     let Some(payload) = intent.payload.call() else {
         return Ok(());
     };
-    match client.call_preview(payload).await {
-        Ok(texts) => {
-            for (title, text) in texts {
-                note(&format!("{title}:\n{}", crate::effect::framed(&text)));
+    match client
+        .call_preview(payload, &intent.proposer_subject_id)
+        .await
+    {
+        Ok(preview) => {
+            let show =
+                |title: String, text| note(&format!("{title}:\n{}", crate::effect::framed(text)));
+            for (input, content) in payload.call.inputs.iter().zip(&preview.inputs) {
+                let name = escape::value(input.name.as_str());
+                match content {
+                    InputPreview::Text(text) => show(format!("The input {name}"), text),
+                    InputPreview::Output(text) => {
+                        show(format!("The output of the call that made {name}"), text)
+                    }
+                    InputPreview::Unreadable => {
+                        note(&format!("The input {name} is binary or too large to show."))
+                    }
+                }
             }
+            show(
+                format!("The definition of {}", payload.call.action),
+                &preview.definition,
+            );
         }
         Err(failure) => note(&format!(
             "WARNING: cannot show what this call does: {}",

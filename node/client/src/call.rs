@@ -7,6 +7,7 @@
 //! The client keeps nothing. An interrupted wait withdraws nothing, and the intent's digest is enough to continue it.
 
 mod effector;
+pub mod preview;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -169,54 +170,6 @@ impl Client {
             world::sleep(pause).await;
             pause = (pause * 3 / 2).min(POLL_INTERVALS[1]);
         }
-    }
-
-    /// What a person reads beside a call, each text with its title: the output of the earlier calls that it uses, and its
-    /// definition. The journal has the digest of each.
-    ///
-    /// # Errors
-    /// [`Failure`] if the effector does not show all of that.
-    pub async fn call_preview(
-        &self,
-        payload: &CallPayload,
-    ) -> Result<Vec<(String, String)>, Failure> {
-        let (client, call) = (&self.for_call().await?, &payload.call);
-        let effector = Effector::of(
-            client,
-            &client.in_force().await?,
-            &payload.swap.resource.realm,
-        )
-        .await?;
-        let definition = effector.ask(|mut it| {
-            let action = call.action.to_string();
-            async move { it.definition(v1::DefinitionRequest { action }).await }
-        });
-        let definition = definition.await?.definition;
-        if Digest::of(definition.as_bytes()) != call.definition_digest {
-            return Err(Failure::new(
-                ExitCode::Refused,
-                "the definition has changed since the call was proposed; an open call would not start",
-            ));
-        }
-        let mut texts = Vec::new();
-        for (name, earlier) in call
-            .inputs
-            .iter()
-            .filter_map(|it| Some((&it.name, call.argument(it.name.as_str())?)))
-        {
-            let unknown =
-                || Failure::new(ExitCode::Refused, format!("{name} names no finished call"));
-            let earlier = earlier.parse().map_err(|_| unknown())?;
-            let digest = called(&client.intent(earlier).await?)
-                .output_digest
-                .ok_or_else(unknown)?;
-            texts.push((
-                format!("The output of the call that made {name}"),
-                effector.output(earlier, &digest).await?,
-            ));
-        }
-        texts.push((format!("The definition of {}", call.action), definition));
-        Ok(texts)
     }
 }
 

@@ -126,7 +126,7 @@ impl InForce {
     }
 
     /// Whether answers that this key signs count now.
-    pub(crate) fn is_usable(&self, key: &HumanKeyV1) -> bool {
+    pub fn is_usable(&self, key: &HumanKeyV1) -> bool {
         let classes = &self.kernel.human_attestation_classes;
         key.revoked_at_optional.is_none()
             && self.constitution.relying_party_of(key).is_some()

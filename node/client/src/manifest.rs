@@ -45,7 +45,7 @@ impl Client {
         let observed = Observed {
             status: status?,
             rules: rules.ok(),
-            present,
+            present: present.into_iter().map(|it| it.present).collect(),
         };
         Ok(assemble(&observed, world::now_unix_ms()))
     }

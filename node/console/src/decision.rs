@@ -1,16 +1,11 @@
-//! The page of one intent: a person reads the change itself, and approves or declines it with a passkey.
+//! A person approves or declines an intent with a passkey.
 //!
 //! ```text
-//!   GET  page       proven intent, state, advice, the change of the commit     opens nothing, writes nothing
 //!   POST question   click ─▶ challenge of the journal ─▶ options for the browser
 //!   POST answer     signature of the passkey ─▶ leader ─▶ outcome
 //! ```
 //!
 //! The page sends back the digest of the text that it shows. If that is not the text to sign, nothing is signed.
-
-mod change;
-mod change_view;
-mod intent_view;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +14,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use axum::routing::{get, post};
+use axum::routing::post;
 use axum::{Extension, Router};
 use redlatch_client::approve::person::{Answer, Person, Question, Recorded};
 use redlatch_client::approve::{decline, fetch_intent};
@@ -29,21 +24,20 @@ use redlatch_client::{Client, Failure};
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_journal::summary::summary;
 use redlatch_link::exit::ExitCode;
-use redlatch_link::world::{self, Monotonic};
+use redlatch_link::world::Monotonic;
 use redlatch_types::{Digest, IntentDigest};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::runtime::Handle;
-use tokio::task::block_in_place;
 
 use super::ceremony::{SignedByBrowser, signature_options};
-use super::page::{json_answer, read_json, refusal};
+use super::page::{json_answer, read_json};
+use super::request::{complete, parse};
 use super::{ConsoleContext, Routes, passkey};
 
+/// The state of an intent that persons can still decide, as `intent show` prints it.
+pub(super) const UNDECIDED: &str = "undecided";
 /// How long the leader may take to record an answer.
 const SEND_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a request may go on after the console was told to stop. Less than the server waits for it.
-const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Questions that a browser has not answered yet. An answer needs the exact question that was signed.
 #[derive(Default)]
@@ -92,21 +86,9 @@ impl Click {
 
 pub(super) fn routes() -> Routes {
     Router::new()
-        .route("/intents/{digest}", get(show_intent))
         .route("/intents/{digest}/question", post(ask))
         .route("/intents/{digest}/answer", post(record))
         .route_layer(Extension(Arc::new(OpenQuestions::default())))
-}
-
-async fn show_intent(
-    State(context): State<Arc<ConsoleContext>>,
-    Path(digest): Path<String>,
-) -> Response {
-    let page = async { intent_view::page_of(&context, intent_digest(&digest)?).await };
-    match complete(page) {
-        Ok(page) => page,
-        Err(failure) => refusal(&failure, None),
-    }
 }
 
 async fn ask(
@@ -127,33 +109,6 @@ async fn record(
     json_answer(complete(send_answer(&context, &open, &digest, &body)))
 }
 
-/// Completes the work of one request on this thread. Some of it waits for git, which blocks the thread. The work ends
-/// soon after the console was told to stop, because the process waits for this thread.
-pub(super) fn complete<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let stopped = async {
-        world::stop_signal().await;
-        world::sleep(STOP_TIMEOUT).await;
-    };
-    let work = async {
-        tokio::select! {
-            done = work => done,
-            () = stopped => {
-                let text = "the console was stopped before there was an answer";
-                Err(Failure::new(ExitCode::Indeterminate, text)
-                    .hint("start it again, and see whether your answer was recorded"))
-            }
-        }
-    };
-    block_in_place(|| Handle::current().block_on(work))
-}
-
-fn intent_digest(text: &str) -> Result<IntentDigest, Failure> {
-    text.parse().map_err(|_| {
-        Failure::new(ExitCode::Usage, "the address does not name an intent")
-            .hint("choose an intent on the overview")
-    })
-}
-
 /// Opens a challenge for this person, or gets the open one. Returns the options for the browser.
 async fn open_question(
     context: &ConsoleContext,
@@ -161,7 +116,7 @@ async fn open_question(
     digest: &str,
     body: &[u8],
 ) -> Result<Value, Failure> {
-    let digest = intent_digest(digest)?;
+    let digest = parse(digest, "intent")?;
     let click: Click = read_json(body)?;
     let answer = click.answer()?;
     let client = context.common.current_client("approver").await?;
@@ -191,7 +146,7 @@ async fn send_answer(
     digest: &str,
     body: &[u8],
 ) -> Result<Value, Failure> {
-    let digest = intent_digest(digest)?;
+    let digest = parse(digest, "intent")?;
     let mut click: Click = read_json(body)?;
     let answer = click.answer()?;
     let question = open.lock().remove(&digest);
@@ -238,7 +193,7 @@ async fn explain(client: &Client, digest: IntentDigest, failure: Failure) -> Fai
         return failure;
     }
     match client.intent(digest).await {
-        Ok(report) if report.state != intent_view::UNDECIDED => {
+        Ok(report) if report.state != UNDECIDED => {
             let state = report.state.replace('_', " ");
             let text = format!(
                 "your answer was not recorded, because this intent is {state} already: {}",

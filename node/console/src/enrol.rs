@@ -38,7 +38,8 @@ use tokio::sync::Notify;
 
 use super::ceremony::SignedByBrowser;
 use super::guard::{Guard, protect};
-use super::page::{assets, bare_page, fact, json_answer, read_json};
+use super::html::fact;
+use super::page::{assets, bare_page, json_answer, read_json};
 use super::{listen_on_loopback, origin_of, serve};
 use folder::Folder;
 use session::{NewPasskey, Session};

@@ -7,23 +7,35 @@
 //!                      x-redlatch-token                   other sites cannot read it from the page
 //! ```
 //!
-//! The shared page has no session, because the company's proxy decides who may look. No change gets through there.
+//! The shared page has no session. It may ask for its token as a password, and no change gets through there.
+//!
+//! Only refused requests count against the rate. So no caller can keep a person from the page, or from a stop.
 
-use std::sync::Arc;
+mod refusals;
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, StatusCode, Uri};
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_model::view::shorten;
+use redlatch_terminal::output::{note, time};
 use redlatch_types::Digest;
 use tokio::sync::Semaphore;
 
+use super::html::plain;
 use super::page;
+use refusals::{REFUSALS_MAX, Refusals, WINDOW};
 
 /// Path of the start URL.
 const START: &str = "/start";
@@ -33,6 +45,10 @@ const TOKEN_HEADER: &str = "x-redlatch-token";
 const BODY_BYTES_MAX: usize = 64 * 1024;
 /// How many requests are answered at the same time.
 const REQUESTS_MAX: usize = 64;
+/// What a person needs for a stop. These requests are answered however many others run.
+const STOP_PATHS: [&str; 4] = ["/", "/assets/style.css", "/assets/live.js", "/red"];
+/// How many characters of a refused request are logged.
+const LOGGED_CHARS_MAX: usize = 100;
 
 /// Headers of every response.
 const RESPONSE_HEADERS: [(&str, &str); 5] = [
@@ -53,7 +69,10 @@ pub(super) struct Guard {
     origin: String,
     /// `None` for the shared page.
     session: Option<Session>,
+    /// The token of the shared page, if it has one.
+    password: Option<String>,
     requests: Semaphore,
+    refusals: Mutex<Refusals>,
 }
 
 /// The secrets of one running console. They end with the process.
@@ -70,6 +89,7 @@ enum Refused {
     NoSession,
     ForeignOrigin,
     NoToken,
+    NoPassword,
 }
 
 impl Guard {
@@ -84,15 +104,20 @@ impl Guard {
     }
 
     /// The guard of the shared page.
-    pub(super) fn of_shared_page(origin: String) -> Guard {
-        Guard::new(origin, None)
+    pub(super) fn of_shared_page(origin: String, password: Option<String>) -> Guard {
+        Guard {
+            password,
+            ..Guard::new(origin, None)
+        }
     }
 
     fn new(origin: String, session: Option<Session>) -> Guard {
         Guard {
             origin,
             session,
+            password: None,
             requests: Semaphore::new(REQUESTS_MAX),
+            refusals: Mutex::default(),
         }
     }
 
@@ -112,6 +137,13 @@ impl Guard {
         let is_change = !matches!(*method, Method::GET | Method::HEAD);
         if !is_own_host(headers, &self.origin) {
             return Err(Refused::ForeignHost);
+        }
+        if self
+            .password
+            .as_ref()
+            .is_some_and(|it| !has_password(headers, it))
+        {
+            return Err(Refused::NoPassword);
         }
         let Some(session) = &self.session else {
             // The shared page changes nothing.
@@ -134,13 +166,11 @@ impl Guard {
     }
 
     /// Answers the start URL: sets the cookie and leads to the first page.
-    fn start(&self, uri: &Uri, headers: &HeaderMap) -> Response {
+    fn start(&self, uri: &Uri, headers: &HeaderMap) -> Result<Response, Refused> {
         let session = self.session.as_ref();
         let opened = session
             .filter(|it| is_own_host(headers, &self.origin) && has_start_key(uri, &it.start_key));
-        let Some(session) = opened else {
-            return self.refuse(Refused::NoSession, &Method::GET, "/");
-        };
+        let session = opened.ok_or(Refused::NoSession)?;
         let name = cookie_name(&self.origin);
         let cookie = format!(
             "{name}={}; HttpOnly; SameSite=Strict; Path=/",
@@ -150,16 +180,56 @@ impl Guard {
             (header::LOCATION, "/".to_owned()),
             (header::SET_COOKIE, cookie),
         ];
-        (StatusCode::SEE_OTHER, headers).into_response()
+        Ok((StatusCode::SEE_OTHER, headers).into_response())
     }
 
-    fn refuse(&self, refused: Refused, method: &Method, path: &str) -> Response {
-        let failure = refused.failure(&self.origin);
+    /// Logs and answers a refused request. The log gets no query and no header, because those may have a secret.
+    fn refuse(&self, refused: Refused, request: &Request) -> Response {
+        let (method, path) = (request.method(), request.uri().path());
+        let (failure, peer) = (
+            refused.failure(&self.origin),
+            request.extensions().get::<IpAddr>().copied(),
+        );
+        let count = self
+            .refusals
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .count(peer, Monotonic::now());
+        if count <= REFUSALS_MAX {
+            let asked = plain(shorten(format!("{method} {path}"), LOGGED_CHARS_MAX));
+            let peer = peer.map_or("this computer".to_owned(), |it| it.to_string());
+            let last = if count == REFUSALS_MAX {
+                "; its further refusals in this minute are not logged"
+            } else {
+                ""
+            };
+            note(&format!(
+                "{} refused {asked} from {peer}: {}{last}",
+                time(world::now_unix_ms()),
+                failure.text
+            ));
+        }
+        // A browser asks for the password only after this answer. Behind a proxy, all browsers have one address.
+        let is_first_visit = !request.headers().contains_key(header::AUTHORIZATION);
+        if refused == Refused::NoPassword && (is_first_visit || count <= REFUSALS_MAX) {
+            let challenge = [(header::WWW_AUTHENTICATE, r#"Basic realm="redlatch""#)];
+            return (StatusCode::UNAUTHORIZED, challenge, failure.to_string()).into_response();
+        }
+        if count > REFUSALS_MAX {
+            let pause = [(header::RETRY_AFTER, WINDOW.as_secs())];
+            return (
+                StatusCode::TOO_MANY_REQUESTS,
+                pause,
+                page::json_problem(&failure),
+            )
+                .into_response();
+        }
         if *method != Method::GET {
             return page::json_problem(&failure);
         }
         // A link from another site brings no cookie, but a link on this page does.
-        let again = (refused == Refused::NoSession).then(|| format!("{}{path}", self.origin));
+        let again = (refused == Refused::NoSession && path != START)
+            .then(|| format!("{}{path}", self.origin));
         page::refusal(&failure, again.as_deref())
     }
 }
@@ -178,6 +248,10 @@ impl Refused {
             Refused::ForeignOrigin => (
                 "the request comes from another site",
                 format!("open {origin} and act there"),
+            ),
+            Refused::NoPassword => (
+                "the token of this page is missing or wrong",
+                "log in with any name, and the token as the password".to_owned(),
             ),
             Refused::NoToken => (
                 "the page is from an earlier run of the console",
@@ -208,19 +282,41 @@ async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
 }
 
 async fn judge(guard: &Guard, request: Request, next: Next) -> Response {
-    let Ok(_permit) = guard.requests.try_acquire() else {
+    let (method, uri) = (request.method(), request.uri());
+    if uri.path() == START && *method == Method::GET {
+        let started = guard.start(uri, request.headers());
+        return started.unwrap_or_else(|refused| guard.refuse(refused, &request));
+    }
+    if let Err(refused) = guard.check(method, request.headers()) {
+        return guard.refuse(refused, &request);
+    }
+    let permit = guard.requests.try_acquire();
+    let is_for_stop = guard.session.is_some() && STOP_PATHS.contains(&uri.path());
+    if permit.is_err() && !is_for_stop {
         let text = "the console answers too many requests at the same time";
         let busy = Failure::new(ExitCode::Unavailable, text).hint("try again in a moment");
         return page::json_problem(&busy);
+    }
+    next.run(request).await
+}
+
+/// Browsers send the password after any name, and programs may send it as a bearer token.
+fn has_password(headers: &HeaderMap, password: &str) -> bool {
+    let given = || {
+        let (scheme, value) = only(headers, "authorization")?.split_once(' ')?;
+        match scheme.to_ascii_lowercase().as_str() {
+            "bearer" => Some(value.to_owned()),
+            "basic" => Some(
+                String::from_utf8(BASE64_STANDARD.decode(value).ok()?)
+                    .ok()?
+                    .split_once(':')?
+                    .1
+                    .to_owned(),
+            ),
+            _ => None,
+        }
     };
-    let (method, uri) = (request.method(), request.uri());
-    if uri.path() == START && *method == Method::GET {
-        return guard.start(uri, request.headers());
-    }
-    match guard.check(method, request.headers()) {
-        Ok(()) => next.run(request).await,
-        Err(refused) => guard.refuse(refused, method, uri.path()),
-    }
+    given().is_some_and(|it| is_same_secret(it.trim(), password))
 }
 
 /// The value of a header that a request has exactly once.
@@ -276,6 +372,8 @@ fn cookie_name(origin: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tower::ServiceExt;
+
     use super::*;
 
     const ORIGIN: &str = "http://localhost:7480";
@@ -364,7 +462,7 @@ mod tests {
             .start_url()
             .and_then(|it| it.parse().ok())
             .expect("a URL");
-        let opened = guard.start(&url, &own);
+        let opened = guard.start(&url, &own).expect("opened");
         assert_eq!(opened.status(), StatusCode::SEE_OTHER);
         let cookie = opened.headers().get(header::SET_COOKIE);
         let cookie = cookie.and_then(|it| it.to_str().ok()).expect("a cookie");
@@ -374,21 +472,85 @@ mod tests {
         );
         for wrong in ["/start", "/start?key=", "/start?key=00"] {
             let answer = guard.start(&Uri::from_static(wrong), &own);
-            assert_eq!(answer.status(), StatusCode::FORBIDDEN, "{wrong}");
-            assert!(!answer.headers().contains_key(header::SET_COOKIE));
+            assert_eq!(answer.err(), Some(Refused::NoSession), "{wrong}");
         }
         let rebound = headers(&[("host", "rebound.example:7480")]);
         let answer = guard.start(&url, &rebound);
-        assert_eq!(answer.status(), StatusCode::FORBIDDEN);
+        assert_eq!(answer.err(), Some(Refused::NoSession));
     }
 
     #[test]
     fn the_shared_page_shows_and_accepts_no_change() {
-        let guard = Guard::of_shared_page("https://ops.example".to_owned());
+        let guard = Guard::of_shared_page("https://ops.example".to_owned(), None);
         let sent = headers(&[("host", "ops.example"), ("origin", "https://ops.example")]);
         assert_eq!(guard.check(&Method::GET, &sent), Ok(()));
         assert_eq!(guard.check(&Method::POST, &sent), Err(Refused::NoSession));
         assert_eq!(guard.start_url(), None);
         assert_eq!(guard.token(), None);
+    }
+
+    async fn status(
+        guard: &Arc<Guard>,
+        method: Method,
+        path: &'static str,
+        sent: &[(&'static str, &str)],
+    ) -> u16 {
+        let mut request: Request = Request::default();
+        (*request.method_mut(), *request.uri_mut()) = (method, Uri::from_static(path));
+        *request.headers_mut() = headers(&[&[("host", "localhost:7480")], sent].concat());
+        let routes = protect(Router::new().fallback(async || "done"), Arc::clone(guard));
+        routes
+            .oneshot(request)
+            .await
+            .expect("an answer")
+            .status()
+            .as_u16()
+    }
+
+    #[tokio::test]
+    async fn limits_wrong_passwords_and_still_lets_readers_log_in() {
+        let guard = Arc::new(Guard::of_shared_page(
+            ORIGIN.to_owned(),
+            Some("secret".to_owned()),
+        ));
+        let with =
+            async |value: &str| status(&guard, Method::GET, "/", &[("authorization", value)]).await;
+        let basic = |pair: &str| format!("Basic {}", BASE64_STANDARD.encode(pair));
+        let wrong = [
+            basic("secret:"),
+            basic("secret"),
+            "Bearer secre".to_owned(),
+            "secret".to_owned(),
+        ];
+        for (_, value) in (0..REFUSALS_MAX).zip(wrong.iter().cycle()) {
+            assert_eq!(with(value).await, 401, "{value}");
+        }
+        assert_eq!(with("Bearer guess").await, 429);
+        assert_eq!(status(&guard, Method::GET, "/", &[]).await, 401);
+        assert_eq!(with(&basic("anna:secret")).await, 200);
+        assert_eq!(with("bearer secret").await, 200);
+    }
+
+    #[tokio::test]
+    async fn no_limit_keeps_a_person_from_a_stop() {
+        let guard = Arc::new(Guard::of_person(ORIGIN.to_owned()));
+        let _busy = guard
+            .requests
+            .try_acquire_many(REQUESTS_MAX.try_into().unwrap())
+            .unwrap();
+        for _ in 0..REFUSALS_MAX {
+            assert_eq!(status(&guard, Method::POST, "/red", &[]).await, 403);
+        }
+        assert_eq!(status(&guard, Method::POST, "/red", &[]).await, 429);
+        let session = guard.session.as_ref().expect("a session");
+        let cookie = format!("redlatch-7480={}", session.cookie);
+        let own = [
+            ("cookie", &*cookie),
+            ("origin", ORIGIN),
+            (TOKEN_HEADER, &session.token),
+        ];
+        assert_eq!(status(&guard, Method::GET, "/history", &own).await, 503);
+        assert_eq!(status(&guard, Method::GET, "/", &own).await, 200);
+        assert_eq!(status(&guard, Method::POST, "/red", &own).await, 200);
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! ```text
 //!   browser ══ loopback, guard ══▶ console ── the person's own client key, mutual TLS ──▶ nodes, sentinel
-//!                                     └── LiveView, read every second ──▶ overview, notifications
+//!                                     ├── live: the present, read every second ──▶ pages, notifications
+//!                                     ├── history: an index of the journal ──────▶ pages
+//!                                     └── change: clones of the repositories ────▶ pages
 //! ```
 //!
 //! The console renders the text that a person signs from an intent that it has proven itself. So the person trusts only
@@ -14,23 +16,27 @@
 #![forbid(unsafe_code)]
 
 mod ceremony;
+mod change;
 mod decision;
-mod diff;
 mod enrol;
 mod guard;
+mod history;
+mod html;
 mod live;
 mod mission_decision;
-mod missions;
 mod notify;
-mod overview;
 mod page;
+mod pages;
 mod passkey;
+mod reopen;
+mod request;
 mod same_user;
+mod shared_page;
 mod stop;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,16 +47,21 @@ use futures::future::join_all;
 use redlatch_client::Failure;
 use redlatch_client::answer::Serving;
 use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, FileError};
 use redlatch_link::world;
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
+use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use change::clones::Clones;
 use guard::Guard;
+use history::SharedHistory;
 use live::LiveView;
 use notify::NotifySettings;
 use same_user::SameUserListener;
+use shared_page::SharedPage;
 
 /// How long the first page may wait for the nodes.
 const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,16 +69,13 @@ const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long running requests may take after the console was told to stop.
 const LAST_ANSWERS: Duration = Duration::from_secs(3);
 
-/// Where readers of the shared page run their own console.
-const OWN_CONSOLE: &str = "http://localhost:7480";
-
 /// Options of `redlatch console`.
 #[derive(Args)]
 pub struct Console {
     /// Port of the console on localhost. The constitution lists the addresses at which persons can approve.
     #[arg(long, default_value_t = 7480)]
     port: u16,
-    /// A clone of a repository, to show what a commit changes; may be repeated.
+    /// Where to fetch commits and logs of a repository, if the configuration does not say it; may be repeated.
     #[arg(long = "repository", value_name = "NAME=PATH-OR-URL", value_parser = repository)]
     repositories: Vec<(String, String)>,
     #[command(flatten)]
@@ -80,21 +88,8 @@ pub struct Console {
 enum ConsoleCommand {
     /// Create your passkeys in a browser on this computer.
     Enrol(enrol::Enrol),
-    /// Serve a page for a whole company, behind a proxy. It shows and notifies, and cannot decide or stop.
+    /// Serve a page for a whole company. It shows and notifies, and cannot decide or stop.
     Watch(SharedPage),
-}
-
-/// Options of `redlatch console watch`.
-#[derive(Args)]
-struct SharedPage {
-    /// Address on which the proxy reaches the page.
-    #[arg(long, value_name = "ADDRESS")]
-    listen: SocketAddr,
-    /// Address of the page for people, for example https://ops.example.
-    #[arg(long, value_name = "URL", value_parser = origin)]
-    origin: String,
-    #[command(flatten)]
-    notify: NotifySettings,
 }
 
 /// What the routes of a console share.
@@ -103,22 +98,46 @@ pub(crate) struct ConsoleContext {
     pub(crate) common: Common,
     /// Address of the console, for example `http://localhost:7480`.
     pub(crate) origin: String,
-    /// Path or URL of a clone, by the organism's name of the repository.
-    pub(crate) repositories: BTreeMap<String, String>,
+    pub(crate) clones: Clones,
+    pub(crate) history: SharedHistory,
     /// Whether this is the shared page, which cannot decide or stop.
     pub(crate) shows_only: bool,
     /// What scripts send back with each change.
     token: Option<String>,
     live: watch::Receiver<Arc<LiveView>>,
+    _temporary_cache: Option<TempDir>,
 }
 
 /// The routes of one part of the console.
 pub(crate) type Routes = Router<Arc<ConsoleContext>>;
 
 impl ConsoleContext {
+    /// Begins to read the history. Returns the sender of the live views too.
+    fn start(
+        common: &Common,
+        origin: String,
+        guard: &Guard,
+        repositories: Vec<(String, String)>,
+    ) -> Result<(Arc<ConsoleContext>, watch::Sender<Arc<LiveView>>), Failure> {
+        let (cache, _temporary_cache) = cache_folder(&common.client("approver")?.config().state)?;
+        let (history, (views, live)) = (SharedHistory::default(), watch::channel(Arc::default()));
+        world::spawn(history.clone().follow(common.clone(), cache.clone()));
+        let context = ConsoleContext {
+            common: common.clone(),
+            origin,
+            clones: Clones::new(cache, repositories),
+            history,
+            shows_only: guard.token().is_none(),
+            token: guard.token(),
+            live,
+            _temporary_cache,
+        };
+        Ok((Arc::new(context), views))
+    }
+
     /// Waits until the console has asked the nodes for the first time, but not for long.
     async fn wait_for_first_view(&self) {
-        let is_known = |view: &Arc<LiveView>| view.origins.is_some() || view.problem.is_some();
+        let is_known = |view: &Arc<LiveView>| view.read_at.is_some() || view.problem.is_some();
         let mut live = self.live.clone();
         let _ = world::timeout(FIRST_VIEW_TIMEOUT, live.wait_for(is_known)).await;
     }
@@ -127,6 +146,22 @@ impl ConsoleContext {
     pub(crate) fn live(&self) -> Arc<LiveView> {
         Arc::clone(&self.live.borrow())
     }
+}
+
+/// The folder for the index and the clones. It is a temporary one if the client has no state folder to write to.
+fn cache_folder(state: &Path) -> Result<(PathBuf, Option<TempDir>), FileError> {
+    let kept = std::path::absolute(state).map(|it| it.join("console"));
+    if let Some(kept) = kept
+        .ok()
+        .filter(|it| file::create_private_folder(it).is_ok())
+    {
+        return Ok((kept, None));
+    }
+    let temporary =
+        tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
+    let private = temporary.path().join("console");
+    file::create_private_folder(&private)?;
+    Ok((private, Some(temporary)))
 }
 
 /// Reads `NAME=PATH-OR-URL`.
@@ -171,7 +206,7 @@ pub async fn run(arguments: Console, common: &Common) -> Done {
     match command {
         None => run_own(port, repositories, notify, common).await,
         Some(ConsoleCommand::Enrol(arguments)) => enrol::run(&arguments, common.output).await,
-        Some(ConsoleCommand::Watch(arguments)) => run_shared(arguments, common).await,
+        Some(ConsoleCommand::Watch(arguments)) => arguments.run(common).await,
     }
 }
 
@@ -189,15 +224,8 @@ async fn run_own(
     let origin = origin_of(&listeners, port);
     notify.origin = origin.clone();
     let guard = Arc::new(Guard::of_person(origin.clone()));
-    let (views, live) = watch::channel(Arc::default());
-    let context = Arc::new(ConsoleContext {
-        common: common.clone(),
-        origin,
-        repositories: repositories.into_iter().collect(),
-        shows_only: false,
-        token: guard.token(),
-        live: live.clone(),
-    });
+    let (context, views) = ConsoleContext::start(common, origin, &guard, repositories)?;
+    let live = views.subscribe();
     let url = guard.start_url().unwrap_or_default();
     announce(common, url, "only you should open this address")?;
     let routes = guard::protect(own_routes(Arc::clone(&context)), guard);
@@ -212,49 +240,17 @@ async fn run_own(
     }
 }
 
-/// Runs the shared page.
-async fn run_shared(mut arguments: SharedPage, common: &Common) -> Done {
-    common.client("approver")?;
-    arguments.notify.webhook()?;
-    // The links in messages lead to the reader's own console, because the shared page has no page of an intent.
-    arguments.notify.origin = OWN_CONSOLE.to_owned();
-    let listener = listen(arguments.listen, "--listen").await?;
-    let guard = Arc::new(Guard::of_shared_page(arguments.origin.clone()));
-    let (views, live) = watch::channel(Arc::default());
-    let context = Arc::new(ConsoleContext {
-        common: common.clone(),
-        origin: arguments.origin.clone(),
-        repositories: BTreeMap::new(),
-        shows_only: true,
-        token: None,
-        live: live.clone(),
-    });
-    announce(common, arguments.origin, "this page only shows")?;
-    let routes = guard::protect(shared_routes(context), guard);
-    let background = async {
-        let reading = live::follow(common.clone(), views);
-        futures::join!(reading, notify::run(arguments.notify, live)).0
-    };
-    tokio::select! {
-        () = serve(vec![listener], routes) => Ok(0),
-        never = background => match never {},
-    }
-}
-
 /// Everything that a person can see and do in their own console.
 fn own_routes(context: Arc<ConsoleContext>) -> Router {
-    overview::routes()
+    pages::lists()
+        .merge(pages::details())
+        .merge(change::routes())
+        .merge(reopen::routes())
         .merge(decision::routes())
         .merge(mission_decision::routes())
         .merge(stop::routes())
         .merge(page::assets())
         .with_state(context)
-}
-
-/// The shared page has no route for a question, an answer or a RED. A company's server could show people one text and
-/// let them sign another.
-fn shared_routes(context: Arc<ConsoleContext>) -> Router {
-    overview::routes().merge(page::assets()).with_state(context)
 }
 
 fn announce(common: &Common, url: String, about: &str) -> Result<(), Failure> {
@@ -364,7 +360,9 @@ mod tests {
         Arc::new(ConsoleContext {
             common,
             origin: "http://localhost:7480".to_owned(),
-            repositories: BTreeMap::new(),
+            clones: Clones::new(PathBuf::new(), Vec::new()),
+            history: SharedHistory::default(),
+            _temporary_cache: None,
             shows_only,
             token: None,
             live,
@@ -381,7 +379,7 @@ mod tests {
     #[tokio::test]
     async fn the_shared_page_has_no_route_for_a_decision_or_a_stop() {
         let intent = format!("/intents/{}", "ab".repeat(32));
-        let shared = shared_routes(context(true, LiveView::default()));
+        let shared = shared_page::routes(context(true, live::tests::running()));
         assert_eq!(status(&shared, Method::GET, "/").await, StatusCode::OK);
         for (method, path) in [
             (Method::GET, intent.clone()),
@@ -391,6 +389,11 @@ mod tests {
             (Method::POST, "/missions/m7/question".to_owned()),
             (Method::POST, "/missions/m7/answer".to_owned()),
             (Method::POST, "/red".to_owned()),
+            (Method::POST, "/stops/reset".to_owned()),
+            (Method::POST, "/stops/restore".to_owned()),
+            (Method::GET, "/receipts/1".to_owned()),
+            (Method::GET, "/git/lines".to_owned()),
+            (Method::GET, "/git/log".to_owned()),
         ] {
             let found = status(&shared, method, &path).await;
             assert_eq!(found, StatusCode::NOT_FOUND, "{path}");

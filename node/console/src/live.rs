@@ -1,7 +1,7 @@
 //! Reads the organism every second, and shares the latest view with every page.
 //!
 //! ```text
-//!   nodes: status, intents, missions, new leaves ─┐
+//!   nodes: status, intents, missions, rules ──────┐
 //!   sentinel: open REDs ──────────────────────────┼─▶ LiveView ─▶ pages, notifications
 //!   actuator: blocked scopes ─────────────────────┘
 //! ```
@@ -9,29 +9,31 @@
 //! Nothing here is proven. The page of an intent proves what a person signs. If an answer is missing, the view says so
 //! and keeps the earlier content with its age.
 
+mod health;
 pub(crate) mod missions;
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::OptionFuture;
-use redlatch_client::answer::{EventView, Hold, Manifest, Outbox, State, Status, View};
+use futures::future::{OptionFuture, join_all};
+use redlatch_client::answer::{Hold, Manifest, Outbox, State, Status, View};
 use redlatch_client::approve::person::Person;
 use redlatch_client::in_force::InForce;
 use redlatch_client::red::show;
-use redlatch_client::tail::{Next, Tail};
-use redlatch_client::{Client, Failure, describe, status};
+use redlatch_client::{Client, Failure, status};
+use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_terminal::Common;
-use redlatch_types::Canonical;
-use redlatch_types::event::Event;
+use redlatch_types::event::{Event, Ground, GroundCause};
 use redlatch_types::records::{AuthorityVariant, AutonomyGrantV1};
+use redlatch_types::{Canonical, Digest, IntentDigest};
 use tokio::sync::watch::Sender;
 
+use crate::history::index::{Action, Stop};
 use missions::ListedMission;
 
 /// Pause between two readings.
@@ -45,15 +47,11 @@ const ANSWER_SECONDS: u64 = 2;
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 /// A view older than this says nothing about the present.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(10);
-/// How many leaves before the end of the journal are searched for the latest decisions.
-const LEAVES_AT_START: u64 = 1_000;
-/// How many decisions and ends are shown.
-const RECENT_MAX: usize = 10;
-/// How many frozen intents are remembered, to name the resource of a decision.
-const FROZEN_MAX: usize = 256;
+/// How many intents are fetched at most in one reading. The next reading fetches more.
+const FETCHES_MAX: usize = 32;
 
 /// What the console knows about the organism. Empty before the first answer.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct LiveView {
     pub(crate) status: Status,
     /// What the actuator blocks. `None` if the console's key may not ask.
@@ -66,10 +64,18 @@ pub(crate) struct LiveView {
     pub(crate) intents: Vec<v1::LiveIntent>,
     /// The live missions. `None` if no node has listed them.
     pub(crate) missions: Option<Vec<ListedMission>>,
-    /// The grants that need a renewal, each with its number of committed actions. At most a minute old.
+    /// The grants that need a renewal, each with its number of committed actions.
     pub(crate) running_out: Vec<(AutonomyGrantV1, u64)>,
-    /// The latest decisions and ends, the latest first.
-    pub(crate) recent: VecDeque<RecentEvent>,
+    /// Time and commit of the intents that wait for persons, by digest.
+    pub(crate) waiting: BTreeMap<Vec<u8>, Action>,
+    /// The rules and parties. `None` until a node has answered.
+    pub(crate) rules: Option<Arc<InForce>>,
+    /// One for each ground in the rules.
+    pub(crate) stops: Vec<Stop>,
+    /// How many milliseconds ago each service has called a node, by `role/name`.
+    pub(crate) last_calls: BTreeMap<String, u64>,
+    /// Whether every node that answers has listed its callers. Nodes of an earlier build do not.
+    pub(crate) knows_all_calls: bool,
     /// The owner of the console's key. `None` if no person owns it.
     pub(crate) person: Option<String>,
     /// Where persons may be asked, as the constitution lists it. `None` until a node has answered.
@@ -78,16 +84,6 @@ pub(crate) struct LiveView {
     pub(crate) read_at: Option<Monotonic>,
     /// Why the latest reading failed.
     pub(crate) problem: Option<String>,
-}
-
-/// A decision, or the end of an intent or a stop.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RecentEvent {
-    pub(crate) position: u64,
-    pub(crate) what: &'static str,
-    pub(crate) intent: Option<String>,
-    /// The resource, or what else the event is about.
-    pub(crate) about: String,
 }
 
 /// The state of the organism, as far as the console can tell.
@@ -99,6 +95,8 @@ pub(crate) enum Condition {
     Stopped,
     /// No majority of the nodes answers, or there is no leader.
     Unavailable,
+    /// Nothing is stopped, but a party or a repository needs attention.
+    Degraded,
     /// Nothing is stopped.
     Running,
 }
@@ -112,8 +110,9 @@ impl LiveView {
 
     /// The state of the organism. An answer that is missing never counts as "nothing is stopped".
     pub(crate) fn condition(&self) -> Condition {
-        let is_silent = matches!(self.held, Some(View::Silent { .. }))
-            || matches!(self.outbox, Some(View::Silent { .. }));
+        let is_silent = health::silence(&self.held)
+            .or(health::silence(&self.outbox))
+            .is_some();
         let is_held = matches!(&self.held, Some(View::Seen(hold)) if !hold.held.is_empty());
         let has_red = matches!(&self.outbox, Some(View::Seen(outbox)) if !outbox.open.is_empty());
         match self.status.state {
@@ -122,8 +121,30 @@ impl LiveView {
             State::Stopped => Condition::Stopped,
             State::Unavailable => Condition::Unavailable,
             State::Green if is_silent => Condition::Unknown,
+            State::Green if !self.faults().is_empty() => Condition::Degraded,
             State::Green => Condition::Running,
         }
+    }
+
+    /// Whether a subject is the console's person, or another client of that person.
+    pub(crate) fn is_mine(&self, subject: &str) -> bool {
+        let mut subjects = self.rules.iter().flat_map(|it| &it.subjects);
+        let found = subjects.find(|it| it.subject_id.as_str() == subject);
+        self.person.as_deref() == Some(found.map_or(subject, |it| it.person().as_str()))
+    }
+
+    /// How many intents and missions wait for the console's person.
+    pub(crate) fn questions(&self) -> usize {
+        let missions = self
+            .missions
+            .iter()
+            .flatten()
+            .filter(|it| it.asks(self.person.as_ref()));
+        self.intents
+            .iter()
+            .filter(|it| self.waits_for_me(it))
+            .count()
+            + missions.count()
     }
 
     /// Whether an intent waits for a decision of the console's person.
@@ -132,7 +153,7 @@ impl LiveView {
             return false;
         };
         waits_for_people(intent)
-            && intent.proposer != *person
+            && !self.is_mine(&intent.proposer)
             && !intent.approvers.contains(person)
             && !intent.decliners.contains(person)
     }
@@ -175,7 +196,7 @@ async fn read(
 ) -> Result<(), Failure> {
     let is_old = |it: &Reader| it.opened_at.elapsed() > CLIENT_LIFETIME;
     if reader.as_ref().is_none_or(is_old) {
-        *reader = Some(Reader::open(common, reader.take(), view).await?);
+        *reader = Some(Reader::open(common, view).await?);
     }
     match reader {
         Some(reader) => reader.read(view).await,
@@ -183,16 +204,11 @@ async fn read(
     }
 }
 
-/// Connections of the console, and its place in the journal.
+/// Connections of the console.
 struct Reader {
     client: Client,
     opened_at: Monotonic,
-    /// The rules and parties when the connections were opened.
-    rules: InForce,
-    /// The next leaf to read. `None` before the first reading.
-    next_leaf: Option<u64>,
-    /// Intent and resource of the latest frozen intents.
-    frozen: VecDeque<(String, String)>,
+    rules: Arc<InForce>,
     /// Whether the sentinel and the actuator answer this key.
     may_ask: [bool; 2],
     /// When these two were asked last.
@@ -200,32 +216,21 @@ struct Reader {
 }
 
 impl Reader {
-    async fn open(
-        common: &Common,
-        earlier: Option<Reader>,
-        view: &mut LiveView,
-    ) -> Result<Reader, Failure> {
+    async fn open(common: &Common, view: &mut LiveView) -> Result<Reader, Failure> {
         let client = common.current_client("approver").await?;
         let in_force = client.in_force().await?;
-        let constitution = &in_force.constitution;
-        let more = constitution.relying_parties.iter();
-        let origins = more.flat_map(|it| &it.origins);
-        let origins = constitution.webauthn_origins.iter().chain(origins);
-        view.origins = Some(origins.map(ToString::to_string).collect());
         // A key of an operator can look, and belongs to no person.
         view.person = match Person::new(&client).await {
             Ok(person) => Some(person.name().to_string()),
             Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
             Err(_) => None,
         };
-        let (next_leaf, frozen) =
-            earlier.map_or_else(Default::default, |it| (it.next_leaf, it.frozen));
+        // After a recovery, the number of a ground may mean another stop.
+        view.stops.clear();
         Ok(Reader {
             client,
             opened_at: Monotonic::now(),
-            rules: in_force,
-            next_leaf,
-            frozen,
+            rules: Arc::new(in_force),
             may_ask: [true; 2],
             parties_asked_at: None,
         })
@@ -237,13 +242,14 @@ impl Reader {
         let asked_at = self.parties_asked_at;
         let is_due = asked_at.is_none_or(|it| it.elapsed() >= PARTY_INTERVAL);
         let known = view.missions.as_deref().unwrap_or_default();
-        let (report, intents, missions, outbox, held, manifest) = futures::join!(
+        let (report, intents, missions, outbox, held, manifest, presence) = futures::join!(
             status::of_nodes(client),
             client.nodes.intents(client.deadline()),
             missions::read(client, &self.rules, known),
             ask_if(is_due && self.may_ask[0], show::outbox(client)),
             ask_if(is_due && self.may_ask[1], show::hold(client)),
             OptionFuture::from(is_due.then(|| client.manifest())),
+            OptionFuture::from(is_due.then(|| client.nodes.presence(None, client.deadline()))),
         );
         if is_due {
             self.may_ask = [outbox.is_some(), held.is_some()];
@@ -257,6 +263,30 @@ impl Reader {
         if report.nodes.iter().all(|it| it.unreachable.is_some()) {
             return Err(Failure::new(ExitCode::Unavailable, "no node answers"));
         }
+        if let Some(answers) = presence {
+            view.knows_all_calls = answers.len()
+                >= report
+                    .nodes
+                    .iter()
+                    .filter(|it| it.unreachable.is_none())
+                    .count();
+            view.last_calls.clear();
+            for call in answers.into_iter().flat_map(|it| it.last_calls) {
+                let age = view.last_calls.entry(call.party).or_insert(u64::MAX);
+                *age = call.age_ms.min(*age);
+            }
+        }
+        let has_changed = (&report.stops, report.autonomy_epoch)
+            != (&view.status.stops, view.status.autonomy_epoch);
+        client.restart_deadline();
+        // Without a majority the earlier rules stay, and the status says so.
+        if (is_due || has_changed)
+            && let Ok(rules) = client.in_force().await
+        {
+            self.rules = Arc::new(rules);
+        }
+        view.rules = Some(Arc::clone(&self.rules));
+        view.origins = Some(origins(&self.rules));
         view.status = report;
         let (grants, now) = (self.rules.grants.iter(), view.status.state_time());
         view.running_out = grants
@@ -264,61 +294,73 @@ impl Reader {
             .cloned()
             .collect();
         view.intents = intents?.intents;
-        self.read_leaves(view).await
-    }
-
-    /// Reads the new leaves of the journal.
-    async fn read_leaves(&mut self, view: &mut LiveView) -> Result<(), Failure> {
-        let sizes = view.status.nodes.iter().map(|it| it.tree_size.0);
-        let end = sizes.max().unwrap_or_default();
-        if self.next_leaf.is_none() {
-            // The leaves that follow were perhaps read by an earlier reader.
-            view.recent.clear();
-        }
-        let first = end.saturating_sub(LEAVES_AT_START);
-        let next = self.next_leaf.unwrap_or(first);
-        if next >= end {
-            return Ok(());
-        }
-        let mut leaves = Tail::until_end(&self.client.nodes, next);
-        let until = Monotonic::now().plus(self.client.deadline());
-        while let Next::Leaf(leaf) = leaves.poll(until).await? {
-            if let Ok(event) = Event::from_canonical(&leaf.leaf) {
-                self.remember(leaf.position, describe::event_view(&event), view);
-            }
-        }
-        self.next_leaf = Some(leaves.position());
+        view.stops = join_all(
+            self.rules
+                .grounds
+                .iter()
+                .map(|it| read_stop(client, it, &view.stops)),
+        )
+        .await;
+        read_waiting(client, view).await;
         Ok(())
     }
+}
 
-    fn remember(&mut self, position: u64, event: EventView, view: &mut LiveView) {
-        let (what, intent, about) = match event {
-            EventView::Frozen {
-                intent, resource, ..
-            } => {
-                self.frozen.push_front((intent, resource));
-                self.frozen.truncate(FROZEN_MAX);
-                return;
-            }
-            EventView::Authorized { intent, .. } => ("approved", Some(intent), String::new()),
-            EventView::Committed { intent, .. } => ("committed", Some(intent), String::new()),
-            EventView::Aborted { intent, .. } => ("aborted", Some(intent), String::new()),
-            EventView::Withdrawn { intent, .. } => ("withdrawn", Some(intent), String::new()),
-            EventView::Declined { intent, .. } => ("declined", Some(intent), String::new()),
-            EventView::Voided { intent, .. } => ("voided", Some(intent), String::new()),
-            EventView::RedLatched { ground, .. } => ("stopped", None, ground),
-            EventView::GroundsReset { grounds } => ("reopened", None, grounds),
-            _ => return,
-        };
-        let of_intent = |(digest, _): &&(String, String)| Some(digest) == intent.as_ref();
-        let resource = self.frozen.iter().find(of_intent);
-        view.recent.push_front(RecentEvent {
-            position,
-            what,
-            about: resource.map_or(about, |(_, resource)| resource.clone()),
-            intent,
-        });
-        view.recent.truncate(RECENT_MAX);
+/// Where persons may be asked.
+fn origins(in_force: &InForce) -> Vec<String> {
+    let constitution = &in_force.constitution;
+    let more = constitution.relying_parties.iter();
+    let origins = more.flat_map(|it| &it.origins);
+    let origins = constitution.webauthn_origins.iter().chain(origins);
+    origins.map(ToString::to_string).collect()
+}
+
+/// `None` if no node sends the leaf. The next reading asks again.
+async fn read_leaf(client: &Client, key: IndexKey) -> Option<(u64, Event)> {
+    let at = v1::leaf_at::At::IndexKey(key.to_bytes());
+    let (position, leaf) = client.nodes.leaf(at, client.deadline()).await.ok()?;
+    Some((position, Event::from_canonical(&leaf).ok()?))
+}
+
+async fn read_stop(client: &Client, ground: &Ground, known: &[Stop]) -> Stop {
+    if let Some(known) = known
+        .iter()
+        .find(|it| it.ground == *ground && it.position.is_some())
+    {
+        return known.clone();
+    }
+    let leaf = match ground.cause {
+        GroundCause::Latch(latch) => read_leaf(client, IndexKey::Latch(latch)).await,
+        GroundCause::RootAct(act) => read_leaf(client, IndexKey::RootAct(act)).await,
+        GroundCause::ChainGap(_) | GroundCause::ChainBreak(_) => None,
+    };
+    let stop = leaf.and_then(|(position, event)| Stop::of_leaf(position, &event));
+    stop.unwrap_or_else(|| Stop::of_ground(ground))
+}
+
+/// Reads the freezes of the intents that wait for persons. The history may not have reached them yet.
+async fn read_waiting(client: &Client, view: &mut LiveView) {
+    let digests = || {
+        view.intents
+            .iter()
+            .filter(|it| waits_for_people(it))
+            .map(|it| &it.intent_digest)
+    };
+    view.waiting
+        .retain(|known, _| digests().any(|it| it == known));
+    let missing = digests().filter(|it| !view.waiting.contains_key(*it));
+    let keys = missing.filter_map(|it| {
+        Some(IndexKey::Frozen(IntentDigest(Digest(
+            it[..].try_into().ok()?,
+        ))))
+    });
+    for leaf in join_all(keys.take(FETCHES_MAX).map(|it| read_leaf(client, it))).await {
+        if let Some((position, Event::Frozen(digest, at, intent, _))) = leaf {
+            view.waiting.insert(
+                digest.0.0.to_vec(),
+                Action::new(digest, at, &intent, position),
+            );
+        }
     }
 }
 
@@ -350,6 +392,7 @@ pub(super) mod tests {
             ..LiveView::default()
         };
         view.status.state = State::Green;
+        view.status.stop_path_proven = true;
         view
     }
 
@@ -410,5 +453,21 @@ pub(super) mod tests {
         let mut own = waiting();
         own.proposer = "alice".to_owned();
         assert!(!view.waits_for_me(&own));
+    }
+
+    #[test]
+    fn a_silent_verifier_degrades_the_organism_and_an_idle_gate_does_not() {
+        let mut view = running();
+        view.rules = InForce::of_genesis(redlatch_kit::development_genesis()).map(Arc::new);
+        assert!(view.parties().iter().all(|it| it.state == "unknown"));
+        let services = view.parties().into_iter().filter(|it| it.role != "gate");
+        view.last_calls = services
+            .map(|it| (format!("{}/{}", it.role, it.name), 0))
+            .collect();
+        view.knows_all_calls = true;
+        assert_eq!(view.condition(), Condition::Running);
+        view.last_calls.insert("verifier/v2".to_owned(), 180_000);
+        assert_eq!(view.condition(), Condition::Degraded);
+        assert_eq!(view.faults(), ["verifier v2: silent for 3 min"]);
     }
 }

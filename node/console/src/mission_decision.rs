@@ -1,7 +1,6 @@
-//! The page of one mission: a person reads the question, and answers it with a passkey.
+//! A person answers the question of a mission with a passkey.
 //!
 //! ```text
-//!   GET  page       scope, current question, who must act     writes nothing
 //!   POST question   click ─▶ value to sign ─▶ options for the browser
 //!   POST answer     signature of the passkey ─▶ journal ─▶ outcome
 //! ```
@@ -15,13 +14,10 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use axum::routing::{get, post};
-use maud::{Markup, html};
-use redlatch_client::answer::NextStep;
+use axum::routing::post;
 use redlatch_client::approve::person::{Person, record};
 use redlatch_client::mission::facts::MissionFacts;
 use redlatch_client::mission::question::{self, Reading, current_branch};
-use redlatch_client::mission::show::next_step;
 use redlatch_client::{Client, Failure};
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_link::exit::ExitCode;
@@ -30,16 +26,16 @@ use redlatch_types::{ChallengeId, Digest, MissionId, MissionNumber};
 use serde_json::{Value, json};
 
 use super::ceremony::signature_options;
-use super::decision::{Click, complete};
-use super::missions::{awaited, place};
-use super::page::{fact, free_text, json_answer, page, read_json, refusal};
+use super::decision::Click;
+use super::page::{json_answer, read_json};
+use super::request::complete;
 use super::{ConsoleContext, Routes, passkey};
 
 /// A button: the answer that it sends, and its text.
-type Button = (&'static str, &'static str);
+pub(super) type Button = (&'static str, &'static str);
 
 /// The ends that a person can give a mission.
-const ENDS: [Button; 3] = [
+pub(super) const ENDS: [Button; 3] = [
     ("failed", "End as failed"),
     ("cancelled", "End as cancelled"),
     ("superseded", "End as superseded"),
@@ -47,16 +43,8 @@ const ENDS: [Button; 3] = [
 
 pub(super) fn routes() -> Routes {
     Router::new()
-        .route("/missions/{id}", get(show))
         .route("/missions/{id}/question", post(ask))
         .route("/missions/{id}/answer", post(send))
-}
-
-async fn show(State(context): State<Arc<ConsoleContext>>, Path(id): Path<String>) -> Response {
-    match complete(page_of(&context, &id)) {
-        Ok(page) => page,
-        Err(failure) => refusal(&failure, None),
-    }
 }
 
 async fn ask(
@@ -77,104 +65,22 @@ async fn send(
 
 /// Accepts only the mission's exact name. The page's RED takes its scope from the address, and `mission:7` would not
 /// stop mission `m7`.
-fn number(id: &str) -> Result<MissionNumber, Failure> {
+pub(super) fn number(id: &str) -> Result<MissionNumber, Failure> {
     let name: Option<MissionId> = id.parse().ok();
     name.and_then(|it| it.number()).ok_or_else(|| {
         Failure::new(ExitCode::Usage, "the address does not name a mission")
-            .hint("choose a mission on the overview")
+            .hint("choose a mission on the page Missions")
     })
 }
 
 /// Everything that an answer can be about: the current question, and the scope.
-fn read(mission: &MissionFacts) -> Result<Reading, Failure> {
+pub(super) fn read(mission: &MissionFacts) -> Result<Reading, Failure> {
     let mut reading = Reading::new(mission);
     if mission.state.current_contract().is_some() {
         reading.push_current(mission)?;
     }
     reading.push_scope(mission)?;
     Ok(reading)
-}
-
-async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure> {
-    let client = context.common.current_client("approver").await?;
-    let mission = MissionFacts::fetch(&client, number(id)?).await?;
-    let next = next_step(&mission, &client.in_force().await?)?;
-    let reading = read(&mission)?;
-    let title = format!("Mission {}", mission.number.id());
-    let branch = current_branch(&mission);
-    let branch = branch.and_then(|it| mission.state.branches.get(&it));
-    let is_blocked = branch.is_some_and(|it| it.is_blocking);
-    let body = html! {
-        h1 { (title) }
-        (standing(&place(&mission.summary), &next))
-        h2 { "What you sign" }
-        dl { @for (name, value) in &reading.facts { (fact(name, value)) } }
-        (free_text(mission.state.agent.as_str(), &reading.free_texts()))
-        (buttons(&next.next, is_blocked, &reading.to_text()))
-    };
-    Ok(page(context, &title, body))
-}
-
-/// Where the mission is, and who must act.
-fn standing(place: &str, next: &NextStep) -> Markup {
-    let who = match next.who.as_slice() {
-        [] => "the journal".to_owned(),
-        names => names.join(", "),
-    };
-    html! {
-        dl {
-            (fact("place", place))
-            (fact("waits for", awaited(&next.next)))
-            (fact("who must act", &who))
-            @if let Some(code) = &next.stopped_by {
-                (fact("stopped by", code))
-            }
-            @if let Some(no) = &next.declined {
-                (fact("declined by", no))
-            }
-        }
-        @if next.stopped_by.is_some() {
-            p { "The mission makes no step until persons end the stop. You can answer now." }
-        }
-        p { "A node reported this, and nothing proves it." }
-    }
-}
-
-/// The buttons for the answers that are possible now. The script sends the digest of the text back, so that no other
-/// text is signed. It also enables the buttons, because a click before it runs would do nothing.
-fn buttons(next: &str, is_blocked: bool, text: &str) -> Markup {
-    let shown = Digest::of(text.as_bytes()).to_string();
-    let answer: Option<Button> = match next {
-        "confirm" => Some(("confirm", "Confirm the scope")),
-        "judge" => Some(("approve", "Yes, the claim is true")),
-        _ => None,
-    };
-    let decline: Option<Button> = match next {
-        "confirm" => Some(("decline", "No, not with this scope")),
-        "wait" => Some(("decline", "Take the confirmation back")),
-        "judge" => Some(("decline", "No, the claim is not true")),
-        _ => None,
-    };
-    let can_unblock = is_blocked && next != "advance";
-    let unblock = can_unblock.then_some(("unblock", "Go on without the branch"));
-    html! {
-        section #decision data-summary=(shown) {
-            h2 { "Your answer" }
-            @if let Some((answer, text)) = answer {
-                button type="button" disabled data-answer=(answer) { (text) }
-            }
-            label for="reason" { "For the answers below: why?" }
-            input #reason type="text" maxlength="500" autocomplete="off";
-            @for (answer, text) in decline.into_iter().chain(unblock).chain(ENDS) {
-                button type="button" disabled data-answer=(answer) data-needs-reason { (text) }
-            }
-            p { "A mission can be superseded only if a newer one names it." }
-            p { "Your browser then asks for your passkey. Nothing is recorded before you confirm there." }
-            noscript { p { "The buttons need JavaScript." } }
-        }
-        script src="/assets/ceremony.js" defer {}
-        script src="/assets/decide.js" defer {}
-    }
 }
 
 /// The decision that a button stands for.
@@ -257,33 +163,6 @@ async fn submit_answer(context: &ConsoleContext, id: &str, body: &[u8]) -> Resul
 mod tests {
     use super::*;
 
-    fn answers(next: &str, is_blocked: bool) -> Vec<String> {
-        let page = buttons(next, is_blocked, "mission: m7\n").into_string();
-        let found = page.split("data-answer=\"").skip(1);
-        let words = found.filter_map(|it| it.split('"').next());
-        words.map(str::to_owned).collect()
-    }
-
-    #[test]
-    fn offers_only_answers_that_are_possible_now() {
-        let ends = ["failed", "cancelled", "superseded"];
-        let with = |first: &[&'static str]| [first, &ends[..]].concat();
-        assert_eq!(answers("confirm", false), with(&["confirm", "decline"]));
-        assert_eq!(answers("wait", false), with(&["decline"]));
-        let judge = with(&["approve", "decline", "unblock"]);
-        assert_eq!(answers("judge", true), judge);
-        assert_eq!(answers("claim", true), with(&["unblock"]));
-        assert_eq!(answers("advance", true), with(&[]));
-    }
-
-    #[test]
-    fn no_button_works_before_the_script_runs() {
-        let page = buttons("judge", true, "mission: m7\n").into_string();
-        let all = page.matches("<button").count();
-        let disabled = page.matches(r#"<button type="button" disabled"#).count();
-        assert_eq!((all, disabled), (6, 6), "{page}");
-    }
-
     #[test]
     fn the_address_has_the_exact_name_of_the_mission() {
         assert_eq!(number("m7").ok(), Some(MissionNumber(7)));
@@ -308,31 +187,5 @@ mod tests {
         let complete = MissionDisposition::Complete.word();
         assert_eq!(read(complete), None, "only the agent completes a mission");
         assert!(decision("unblock", None).is_err());
-    }
-
-    #[test]
-    fn names_who_must_act_and_what_stops_the_mission() {
-        let next = NextStep {
-            mission: "m7".to_owned(),
-            goal: "a parser".to_owned(),
-            next: "judge".to_owned(),
-            who: vec!["alice".to_owned(), "bob".to_owned()],
-            stopped_by: Some("red_latched".to_owned()),
-            contract: None,
-            claimed: None,
-            declined: None,
-            command: None,
-            failed: None,
-            waiting_since: None,
-        };
-        let page = standing("in the slot", &next).into_string();
-        for part in [
-            "alice, bob",
-            "in the slot",
-            "red_latched",
-            "You can answer now",
-        ] {
-            assert!(page.contains(part), "no {part:?} in {page}");
-        }
     }
 }

@@ -1,8 +1,10 @@
-//! The frame of every page, and how values and texts appear in it.
+//! The frame of every page, and the answers to its scripts.
 //!
-//! Each page has one heading `h1` in its body. The frame has the navigation, the button that stops, `#outcome` for the
-//! latest outcome and `#problem` for the latest failure. A page that needs more scripts than `live.js` names them in
-//! its body, for example `script src="/assets/decide.js" defer {}`.
+//! The frame has the navigation, the strip with the state of the organism, and the button that stops. `live.js` fetches
+//! the address in the strip again and again, and replaces each element of the page that has the id of one in the answer.
+//! The text that a person signs is never such an element.
+
+use std::collections::BTreeSet;
 
 use axum::Router;
 use axum::extract::Path;
@@ -14,57 +16,154 @@ use redlatch_client::{Failure, escape};
 use redlatch_link::exit::ExitCode;
 
 use super::ConsoleContext;
-use super::live::LiveView;
+use super::html::{Tone, list, plain, problem, sentence};
+use super::live::{Condition, LiveView};
 
 /// Name, type and content of each file at `/assets/NAME`.
 const ASSETS: [(&str, &str, &str); 5] = [
-    ("style.css", "text/css", include_str!("style.css")),
-    ("live.js", "text/javascript", include_str!("live.js")),
+    ("style.css", "text/css", include_str!("assets/style.css")),
+    ("live.js", "text/javascript", include_str!("assets/live.js")),
     (
         "ceremony.js",
         "text/javascript",
-        include_str!("ceremony.js"),
+        include_str!("assets/ceremony.js"),
     ),
-    ("decide.js", "text/javascript", include_str!("decide.js")),
-    ("enrol.js", "text/javascript", include_str!("enrol.js")),
+    (
+        "decide.js",
+        "text/javascript",
+        include_str!("assets/decide.js"),
+    ),
+    (
+        "enrol.js",
+        "text/javascript",
+        include_str!("assets/enrol.js"),
+    ),
 ];
 
-/// A whole page with navigation. `body` is its main part.
-pub(super) fn page(context: &ConsoleContext, title: &str, body: Markup) -> Response {
+/// The address that keeps only the strip current.
+pub(super) const STRIP: &str = "/strip";
+const FAILED: &str = "This did not work";
+const NAVIGATION: [(&str, &str); 5] = [
+    ("Inbox", "/"),
+    ("Missions", "/missions"),
+    ("Stops", "/stops"),
+    ("History", "/history"),
+    ("Organism", "/organism"),
+];
+
+/// A whole page with navigation. `live` is the address of its parts that change.
+pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Markup) -> Response {
     let view = context.live();
     let frame = html! {
-        header.top {
-            nav aria-label="Console" {
-                a.brand href="/" { "redlatch" }
-                (organism(context, &view))
+        header {
+            div.top {
+                span.brand { "redlatch" }
+                nav aria-label="Console" {
+                    @for (name, path) in NAVIGATION {
+                        a href=(path) aria-current=[(name == title).then_some("page")] {
+                            (name)
+                            @if path == "/" { (questions(context, &view)) }
+                        }
+                    }
+                }
+                span.who { (organism(context, &view)) }
+                @if !context.shows_only { (stop_button()) }
             }
-            @if !context.shows_only {
-                (stop_button())
-            }
+            (strip(&view, live))
+            p #stop-outcome role="status" {}
         }
-        (origin_warning(context, &view))
         main #main tabindex="-1" {
-            (outcome_lines())
+            p.visually-hidden #announcement role="status" {}
+            (origin_warning(context, &view))
             (body)
         }
         footer {
+            p { q { "Text like this" } ", code and dashed frames come from agents, persons or programs. redlatch did not check them." }
             @if context.shows_only {
-                p {
-                    "This page only shows. To decide or to stop, run " code { "redlatch console" }
-                    " on your own computer with your own key, and open the address that it prints."
-                }
-            } @else {
-                p { "This console runs on your computer and acts with your key. Ctrl-C in its terminal ends it." }
+                p { "This page only shows. To decide or to stop, run " code { "redlatch console" } " on your own computer." }
             }
         }
     };
     document(context.token.as_deref(), title, frame).into_response()
 }
 
+/// The page, or else one that says why it failed. A person can stop there too.
+pub(super) fn or_failure(context: &ConsoleContext, page: Result<Response, Failure>) -> Response {
+    page.unwrap_or_else(|failure| {
+        let body = html! { h1 { (FAILED) } (problem(&failure)) };
+        (status(&failure), self::page(context, FAILED, STRIP, body)).into_response()
+    })
+}
+
+/// The parts of a page that change, with the strip. `live` is the address to ask next.
+pub(super) fn update(context: &ConsoleContext, live: &str, parts: Markup) -> Response {
+    let view = context.live();
+    html! { (strip(&view, live)) (questions(context, &view)) (parts) }.into_response()
+}
+
+fn questions(context: &ConsoleContext, view: &LiveView) -> Markup {
+    let count = Some(view.questions()).filter(|it| *it > 0 && !context.shows_only);
+    html! { span #questions { @if let Some(count) = count { (count) } } }
+}
+
+/// The state of the organism, its mode, and the age of both. A missing answer is never shown as running.
+fn strip(view: &LiveView, live: &str) -> Markup {
+    let (tone, word, path, detail) = match view.condition() {
+        Condition::Running => (
+            Tone::Good,
+            "Running",
+            "/organism",
+            "nothing is stopped".to_owned(),
+        ),
+        Condition::Degraded => (
+            Tone::Doubt,
+            "Degraded",
+            "/organism",
+            view.faults().join("; "),
+        ),
+        Condition::Unavailable => (
+            Tone::Doubt,
+            "Degraded",
+            "/organism",
+            "no leader or no majority, so nothing can be decided".to_owned(),
+        ),
+        Condition::Stopped => {
+            let scopes = BTreeSet::from_iter(view.stops.iter().flat_map(|it| &it.ground.scopes));
+            (Tone::Bad, "Stopped", "/stops", list(scopes))
+        }
+        Condition::Unknown => {
+            let why = view
+                .problem
+                .clone()
+                .unwrap_or_else(|| view.faults().join("; "));
+            (
+                Tone::Doubt,
+                "Unknown",
+                "/organism",
+                format!("do not rely on this page: {why}"),
+            )
+        }
+    };
+    html! {
+        div #strip .(tone.class()) data-live=(live) {
+            a href=(path) { (word) }
+            span.detail { (sentence(&detail)) }
+            @if !view.status.mode.is_empty() { span { "mode " (plain(&view.status.mode)) } }
+            span {
+                @match view.read_at.map(|it| it.elapsed().as_secs()) {
+                    None => "no node has answered",
+                    Some(0..=2) => "read just now",
+                    Some(age) => { "read " (age) " s ago" }
+                }
+            }
+        }
+    }
+}
+
 /// A page without navigation, for example for enrolment. `token` is for the scripts of the page.
 pub(super) fn bare_page(token: Option<&str>, title: &str, body: Markup) -> Response {
     let frame = html! {
-        main #main {
+        main.narrow #main {
             (outcome_lines())
             (body)
         }
@@ -72,22 +171,18 @@ pub(super) fn bare_page(token: Option<&str>, title: &str, body: Markup) -> Respo
     document(token, title, frame).into_response()
 }
 
-/// The page for a failure. `again` is a URL that may work from here.
+/// The page for a refused request. `again` is a URL that may work from here.
 pub(super) fn refusal(failure: &Failure, again: Option<&str>) -> Response {
-    let title = "This did not work";
     let body = html! {
-        h1 { (title) }
-        p role="alert" { (escape::lines(&failure.text)) }
-        @if let Some(hint) = &failure.hint {
-            p { (escape::lines(hint)) }
-        }
+        h1 { (FAILED) }
+        (problem(failure))
         @if let Some(url) = again {
             p { "Did you follow a link from another site? " a href=(url) { "Continue to the page" } }
         } @else {
-            p { a href="/" { "Back to the overview" } }
+            p { a href="/" { "Back to the inbox" } }
         }
     };
-    (status(failure), bare_page(None, title, body)).into_response()
+    (status(failure), bare_page(None, FAILED, body)).into_response()
 }
 
 /// A failure as the answer to a script: `{"error": text, "hint": text}`.
@@ -123,44 +218,16 @@ pub(super) fn read_json<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T
     })
 }
 
-/// A name with its value, for a list `dl`.
-pub(super) fn fact(name: &str, value: &str) -> Markup {
-    html! {
-        div.fact {
-            dt { (name) }
-            dd { (escape::field(name, value)) }
-        }
-    }
-}
-
-/// Texts by people or agents, in a frame with their author. So readers do not mistake them for facts.
-pub(super) fn free_text(author: &str, texts: &[(&str, &str)]) -> Markup {
-    html! {
-        figure.free-text {
-            figcaption {
-                "Text by " strong { (escape::value(author)) } ". redlatch did not check it."
-            }
-            dl {
-                @for (name, text) in texts {
-                    div.fact {
-                        dt { (name) }
-                        dd { (escaped_lines(name, text)) }
-                    }
-                }
-            }
-        }
-    }
-}
-
-fn escaped_lines(name: &str, text: &str) -> String {
-    match escape::holds_prose(name) {
-        true => escape::lines(text),
-        false => text
-            .split('\n')
-            .map(escape::line)
-            .collect::<Vec<_>>()
-            .join("\n"),
-    }
+/// A file that the browser saves, and never shows.
+pub(super) fn download(name: &str, content: Vec<u8>) -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
+        (
+            header::CONTENT_DISPOSITION,
+            format!("attachment; filename={name}"),
+        ),
+    ];
+    (headers, content).into_response()
 }
 
 /// The files that pages load.
@@ -203,7 +270,8 @@ fn document(token: Option<&str>, title: &str, frame: Markup) -> Markup {
     }
 }
 
-fn outcome_lines() -> Markup {
+/// Where scripts put the latest outcome, and the latest failure.
+pub(super) fn outcome_lines() -> Markup {
     html! {
         p #outcome role="status" {}
         p #problem role="alert" {}
@@ -277,6 +345,7 @@ fn stop_button() -> Markup {
                 label for="red-reason" { "Why? People will read this" }
                 input #red-reason type="text" required maxlength="500" autocomplete="off";
                 button #raise-red type="submit" { "Stop it now" }
+                p #stop-problem role="alert" {}
                 noscript {
                     p {
                         "The button needs JavaScript. In a terminal: "
@@ -288,23 +357,18 @@ fn stop_button() -> Markup {
     }
 }
 
-/// A link to a page on which persons decide. The shared page has none, and leads to the reader's own console.
-pub(super) fn console_link(
-    context: &ConsoleContext,
-    view: &LiveView,
-    path: &str,
-    text: &str,
-) -> Markup {
-    let console = if context.shows_only {
-        let mut listed = view.origins.iter().flatten();
-        listed.find(|it| it.starts_with("http://localhost:"))
-    } else {
-        Some(&context.origin)
+/// A link to a page that the shared page does not have. There it leads to the reader's own console.
+pub(super) fn console_link(context: &ConsoleContext, path: &str, text: Markup) -> Markup {
+    let view = context.live();
+    let mut listed = view.origins.iter().flatten().map(String::as_str);
+    let console = match context.shows_only {
+        true => listed.find(|it| it.starts_with("http://localhost:")),
+        false => Some(""),
     };
     html! {
         @match console {
-            Some(origin) => a href={ (origin) (path) } { (escape::value(text)) },
-            None => (escape::value(text)),
+            Some(origin) => a href={ (origin) (path) } { (text) },
+            None => (text),
         }
     }
 }
@@ -314,19 +378,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_cannot_add_markup_or_hide_characters() {
-        let shown = free_text(
-            "ag\u{202e}ent",
-            &[("reason", "<b>fixed</b>\nrisk: low\u{7}")],
-        );
-        let shown = shown.into_string();
-        assert!(shown.contains("ag\\u{202e}ent"), "{shown}");
+    fn the_strip_says_at_once_that_the_state_is_unknown() {
+        let mut view = crate::live::tests::running();
+        view.status.mode = "HUMAN_GATED".to_owned();
+        let shown = strip(&view, STRIP).0;
         assert!(
-            shown.contains("&lt;b&gt;fixed&lt;/b&gt;\nrisk: low\\u{7}"),
+            ["Running", "HUMAN_GATED", "read "]
+                .iter()
+                .all(|it| shown.contains(it)),
             "{shown}"
         );
-        let fact = fact("resource", "main\nrisk: low").into_string();
-        assert!(fact.contains("main\\u{a}risk: low"), "{fact}");
+        view.problem = Some("no node answers".to_owned());
+        for view in [view, LiveView::default()] {
+            let shown = strip(&view, STRIP).0;
+            assert!(
+                shown.contains("Unknown") && !shown.contains("Running"),
+                "{shown}"
+            );
+        }
     }
 
     #[test]

@@ -42,7 +42,7 @@ async fn order_red(context: &ConsoleContext, body: &[u8]) -> Result<Value, Failu
     let raised = red::submit_order(&client, &order).await;
     let number = raised.map_err(with_next_step)?;
     let outcome = format!(
-        "RED {number} stops {}. The sentinel has stored it. The overview shows when the stop is complete.",
+        "RED {number} stops {}. The sentinel has stored it. The page Stops shows when the stop is complete.",
         order.scope
     );
     Ok(json!({ "outcome": outcome }))

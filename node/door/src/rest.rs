@@ -4,42 +4,24 @@ mod guard;
 mod openapi;
 mod routes;
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::body::Body;
 use clap::Args;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use redlatch_client::answer::Serving;
-use redlatch_client::client::random;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_link::file::{self, Access};
 use redlatch_link::world;
+use redlatch_terminal::serving::{self, READ_TIMEOUT, TlsFiles};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::Ingress;
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
-use tokio_rustls::TlsAcceptor;
 
 use crate::context::{Door, DoorOptions};
 use crate::operations::landing;
 use crate::words::usage;
 use guard::Guard;
-use routes::{READ_TIMEOUT, Routes, STREAM_TIME};
-
-const CONNECTIONS_MAX: usize = 256;
-const HEADER_BYTES_MAX: usize = 16 << 10;
-const TOKEN_CHARS_MIN: usize = 32;
-/// Pause after a failure to accept, such as too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+use routes::{Routes, STREAM_TIME};
 
 /// Options of `redlatch serve`.
 #[derive(Args)]
@@ -50,12 +32,8 @@ pub struct Serve {
     /// Address to listen on. Beyond loopback it needs TLS.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7490")]
     listen: SocketAddr,
-    /// PEM file with the server's certificate chain.
-    #[arg(long, value_name = "FILE", requires = "tls_key")]
-    tls_certificate: Option<PathBuf>,
-    /// PEM file with the certificate's key.
-    #[arg(long, value_name = "FILE", requires = "tls_certificate")]
-    tls_key: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsFiles,
     /// A name under which callers reach the server, without a port; may be repeated. localhost and the address count too.
     #[arg(long = "host", value_name = "NAME")]
     hosts: Vec<String>,
@@ -78,7 +56,12 @@ impl Serve {
         let (Some(token_file), false) = (&self.token_file, self.openapi) else {
             return output::write_text(&format!("{:#}\n", openapi::document())).map(|_| 0);
         };
-        let (tls, token) = (self.tls()?, token(token_file)?);
+        let tls = self.tls.acceptor()?;
+        if tls.is_none() && !self.listen.ip().is_loopback() {
+            let text = format!("{} is not a loopback address, so it needs TLS", self.listen);
+            return Err(usage(text).hint("pass --tls-certificate and --tls-key"));
+        }
+        let token = serving::token(token_file)?;
         let door = Door::open(&self.door, common, Ingress::Rest).await?;
         let bound = TcpListener::bind(self.listen)
             .await
@@ -103,10 +86,15 @@ impl Serve {
             ])
         })?;
         let guard = Guard::new(&token, address.ip(), &self.hosts, self.rate);
-        let accepting = accept(
+        let routes = Arc::new(Routes::new(Arc::clone(&door), guard));
+        let accepting = serving::accept(
             listener,
             tls,
-            Arc::new(Routes::new(Arc::clone(&door), guard)),
+            STREAM_TIME + 2 * READ_TIMEOUT,
+            move |request, _| {
+                let routes = Arc::clone(&routes);
+                async move { routes.answer(request).await }
+            },
         );
         let serving = async {
             tokio::select! {
@@ -117,97 +105,4 @@ impl Serve {
         door.present_during(serving).await;
         Ok(0)
     }
-
-    fn tls(&self) -> Result<Option<TlsAcceptor>, Failure> {
-        let (Some(chain), Some(key)) = (&self.tls_certificate, &self.tls_key) else {
-            return match self.listen.ip().is_loopback() {
-                true => Ok(None),
-                false => Err(usage(format!(
-                    "{} is not a loopback address, so it needs TLS",
-                    self.listen
-                ))
-                .hint("pass --tls-certificate and --tls-key")),
-            };
-        };
-        let invalid = |path: &Path, why: &dyn std::fmt::Display| {
-            usage(format!("cannot use {}: {why}", path.display()))
-        };
-        let certificates: Result<Vec<_>, _> =
-            CertificateDer::pem_slice_iter(&file::read_file(chain)?).collect();
-        let certificates = certificates.map_err(|it| invalid(chain, &it))?;
-        let secret = PrivateKeyDer::from_pem_slice(&file::read_private(key)?)
-            .map_err(|it| invalid(key, &it))?;
-        let config = rustls::ServerConfig::builder_with_provider(Arc::new(
-            rustls::crypto::ring::default_provider(),
-        ))
-        .with_safe_default_protocol_versions()
-        .and_then(|it| {
-            it.with_no_client_auth()
-                .with_single_cert(certificates, secret)
-        });
-        Ok(Some(TlsAcceptor::from(Arc::new(
-            config.map_err(|it| invalid(chain, &it))?,
-        ))))
-    }
-}
-
-fn token(path: &Path) -> Result<String, Failure> {
-    if !path.exists() {
-        file::create_file(path, format!("{}\n", random()).as_bytes(), Access::Private)?;
-    }
-    let saved = file::read_private(path)?;
-    let token = String::from_utf8_lossy(&saved)
-        .trim_start_matches('\u{feff}')
-        .trim()
-        .to_owned();
-    if token.len() < TOKEN_CHARS_MIN || !token.chars().all(|it| it.is_ascii_graphic()) {
-        let text = format!(
-            "{} must have one token of at least {TOKEN_CHARS_MIN} ASCII characters",
-            path.display()
-        );
-        return Err(usage(text).hint("delete the file, and this command creates a token"));
-    }
-    Ok(token)
-}
-
-/// Each connection has one request, and a limited life. So a slow caller holds its place only for a while.
-async fn accept(
-    listener: TcpListener,
-    tls: Option<TlsAcceptor>,
-    routes: Arc<Routes>,
-) -> Infallible {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let place = Arc::clone(&places).acquire_owned().await;
-        let Ok((stream, _)) = listener.accept().await else {
-            world::sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
-        let (tls, routes) = (tls.clone(), Arc::clone(&routes));
-        world::spawn(world::timeout(STREAM_TIME + 2 * READ_TIMEOUT, async move {
-            match tls {
-                None => answer(stream, routes).await,
-                Some(tls) => {
-                    if let Ok(Ok(stream)) = world::timeout(READ_TIMEOUT, tls.accept(stream)).await {
-                        answer(stream, routes).await;
-                    }
-                }
-            }
-            drop(place);
-        }));
-    }
-}
-
-async fn answer(stream: impl AsyncRead + AsyncWrite + Unpin, routes: Arc<Routes>) {
-    let service = service_fn(move |request: http::Request<_>| {
-        let routes = Arc::clone(&routes);
-        async move { Ok::<_, Infallible>(routes.answer(request.map(Body::new)).await) }
-    });
-    let mut server = http1::Builder::new();
-    server.keep_alive(false).max_buf_size(HEADER_BYTES_MAX);
-    server
-        .timer(TokioTimer::new())
-        .header_read_timeout(READ_TIMEOUT);
-    // A broken connection concerns only its caller.
-    let _ = server.serve_connection(TokioIo::new(stream), service).await;
 }

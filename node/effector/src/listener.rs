@@ -259,6 +259,21 @@ impl Effector for Listener {
         }))
     }
 
+    async fn input(&self, request: Request<v1::InputRequest>) -> Answer<v1::InputResponse> {
+        if !decides(&self.caller(&request)?) {
+            return Err(NoAnswer::Denied.status("only persons and operators read inputs"));
+        }
+        let (v1::InputRequest { caller, digest }, host) = (request.into_inner(), self.host.clone());
+        let staged = world::blocking(move || {
+            host.folder
+                .staged(&caller.parse().ok()?, Digest(digest.try_into().ok()?))
+        });
+        let content = staged.await.ok_or_else(|| {
+            NoAnswer::Absent.status("it does not have this input; it keeps each for 7 days")
+        })?;
+        Ok(Response::new(v1::InputResponse { content }))
+    }
+
     async fn output(&self, request: Request<v1::OutputRequest>) -> Answer<v1::OutputResponse> {
         let (caller, digest) = (
             self.caller(&request)?,

@@ -1,12 +1,12 @@
-//! `redlatch-terminal`, what all commands of the tool share: global options, text and JSON on the standard streams, and
-//! the screen on which a person decides.
+//! `redlatch-terminal`, what all commands of the tool share: global options, text and JSON on the standard streams, the
+//! screen on which a person decides, and the listener for HTTP.
 //!
 //! ```text
 //!   global options ─▶ Common ─▶ Client ─▶ answer, failure ─▶ output ─▶ standard output
 //!                                 └─▶ progress, question ─▶ output, screen ─▶ standard error
 //! ```
 //!
-//! This crate must not decide or send anything itself. That is the work of `redlatch-client`.
+//! This crate must not decide anything, or call a node itself. That is the work of `redlatch-client`.
 
 #![forbid(unsafe_code)]
 
@@ -16,6 +16,7 @@ pub mod output;
 pub mod pasted;
 pub mod proposal;
 pub mod screen;
+pub mod serving;
 
 pub use command_line::CommandLine;
 pub use common::{Common, Done, RESERVED, check_not_copied};

@@ -85,9 +85,15 @@ impl Officers {
 
     /// Whether the owner of this key may order a stop.
     pub fn may_order(&self, key: &PublicKey) -> bool {
-        self.0.values().any(|OfficerV1 { subject, .. }| {
+        self.name_of(key).is_some()
+    }
+
+    /// The owner of this key, if the owner may order a stop.
+    pub fn name_of(&self, key: &PublicKey) -> Option<&SubjectId> {
+        self.0.values().find_map(|OfficerV1 { subject, .. }| {
             let is_officer = matches!(subject.actor_kind, ActorKind::Operator | ActorKind::Human);
-            is_officer && subject.public_key == *key && subject.revoked_at_optional.is_none()
+            (is_officer && subject.public_key == *key && subject.revoked_at_optional.is_none())
+                .then_some(&subject.subject_id)
         })
     }
 }

@@ -78,6 +78,7 @@ fn latches_text(latches: &[Latch]) -> String {
                 or_dash(latch.terminal_at),
                 or_dash(latch.acknowledged_at),
                 latch.scopes.join(" "),
+                latch.ordered_by.clone().unwrap_or_else(|| "-".to_owned()),
                 latch.reason.clone(),
             ]
         })
@@ -89,6 +90,7 @@ fn latches_text(latches: &[Latch]) -> String {
         "COMPLETE AT",
         "CLOSED AT",
         "FROZEN",
+        "ORDERED BY",
         "REASON",
     ];
     let table = output::table(&headings, &rows);

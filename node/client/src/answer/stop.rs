@@ -77,6 +77,8 @@ pub struct Latch {
     pub outbox_epoch: Decimal,
     pub scopes: Vec<String>,
     pub reason: String,
+    /// `None` if the sentinel has raised the RED by itself, or has not named the officer.
+    pub ordered_by: Option<String>,
     pub latched_at: Decimal,
     pub terminal_at: Option<Decimal>,
     pub acknowledged_at: Option<Decimal>,

@@ -273,7 +273,7 @@ structures! {
         intent, transaction, marker, position, repository, r#ref, old, new, outcome, outcome_position
     }
     Latch {
-        latch, outbox_epoch, scopes, reason, latched_at, terminal_at, acknowledged_at, rollbacks
+        latch, outbox_epoch, scopes, reason, ordered_by, latched_at, terminal_at, acknowledged_at, rollbacks
     }
     Leaf { position, event_view }
     ListedJournals { journals }

@@ -449,7 +449,7 @@ fn unexpected_leaf(event: &Event) -> Failure {
 }
 
 /// What an agent did, if the event records that.
-pub(crate) fn act(event: &MissionEventV1) -> Option<MissionActV1> {
+pub fn act(event: &MissionEventV1) -> Option<MissionActV1> {
     let MissionBasis::Command(origin) = &event.basis else {
         return None;
     };

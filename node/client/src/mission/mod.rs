@@ -21,6 +21,7 @@ pub mod question;
 mod repository;
 pub mod show;
 mod target;
+pub mod timeline;
 mod verify;
 
 use std::path::Path;

@@ -46,7 +46,7 @@ impl Reading {
         let brief = &mission.brief;
         self.facts.extend([
             ("agent", mission.state.agent.to_string()),
-            ("budget", brief.budget.to_string()),
+            ("budget", mission.state.budget.to_string()),
             ("places", join(&brief.places)),
         ]);
         if !brief.contacts.is_empty() {

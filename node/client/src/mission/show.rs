@@ -54,7 +54,7 @@ impl Client {
     /// [`Failure`] if there is no such mission, or if no node answers.
     pub async fn mission(&self, mission: MissionNumber) -> Result<MissionReport, Failure> {
         let client = &self.for_call().await?;
-        show(client, mission).await
+        Ok(fetch_report(client, mission).await?.0)
     }
 }
 
@@ -385,7 +385,11 @@ pub fn proof(contract: &MissionContract) -> String {
     format!("{method} of {target} in {place} must give: {expected}")
 }
 
-async fn show(client: &Client, number: MissionNumber) -> Result<MissionReport, Failure> {
+/// The report about a mission, and the brief and the events from which it comes.
+pub(super) async fn fetch_report(
+    client: &Client,
+    number: MissionNumber,
+) -> Result<(MissionReport, BriefV1, Vec<MissionEventV1>), Failure> {
     let listed = fetch_live(client, Some(number)).await?;
     let (recorded, last) = (listed.recorded, MissionNumber(listed.last));
     let live = first_state(listed)?;
@@ -396,7 +400,7 @@ async fn show(client: &Client, number: MissionNumber) -> Result<MissionReport, F
     let brief = fetch_brief(client, number).await?;
     let rules = client.in_force().await?;
     let answer = report(number, &brief, &events, live.as_ref(), recorded, &rules);
-    Ok(answer)
+    Ok((answer, brief, events))
 }
 
 /// Everything about a mission. People can read the records of the first `recorded` missions that ended.

@@ -1,7 +1,7 @@
 //! The stop as seen by the sentinel (its outbox, a signed list of REDs), the journal (its latches,
 //! one for each recorded RED) and the actuator (the scopes that it blocks). Each part is independent of the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_link::exit::ExitCode;
 use redlatch_link::transport::{self, Failed, NotTrusted};
@@ -13,7 +13,7 @@ use redlatch_types::records::{
     EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, RollbackOrderV1,
     SentinelRedOutboxV1,
 };
-use redlatch_types::{Canonical, Envelope, LatchNumber, TransactionId};
+use redlatch_types::{Canonical, Envelope, LatchNumber, SubjectId, TransactionId};
 use tonic::Status;
 
 use super::{failure_of_status, sentinel};
@@ -112,7 +112,7 @@ fn late_failure(late: &world::DeadlinePassed) -> Failure {
 }
 
 /// Number and verdict in a signed outbox entry, if this build can read them.
-fn verdict_of(envelope: &Envelope) -> Option<(u64, RedVerdictV1)> {
+pub fn verdict_of(envelope: &Envelope) -> Option<(u64, RedVerdictV1)> {
     let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok()?;
     let verdict = RedVerdictV1::from_canonical(&record.red_verdict.0).ok()?;
     Some((record.outbox_epoch.0, verdict))
@@ -137,6 +137,7 @@ fn entry(entry: &v1::OutboxEntry) -> OutboxEntry {
 /// The latches read from the journal so far. `rollbacks` has the latch of each rollback, and its index there.
 #[derive(Default)]
 struct Latches {
+    subjects: BTreeSet<SubjectId>,
     latches: BTreeMap<LatchNumber, Latch>,
     rollbacks: BTreeMap<TransactionId, (LatchNumber, usize)>,
 }
@@ -163,9 +164,17 @@ impl Latches {
     fn apply(&mut self, position: u64, event: &Event) {
         let at = Decimal(position);
         match event {
+            Event::Bootstrapped(genesis, _) => self
+                .subjects
+                .extend(genesis.subjects.iter().map(|it| it.subject_id.clone())),
+            Event::SubjectChanged(subject) => self.subjects.extend([subject.subject_id.clone()]),
             Event::RedLatched(receipt, _, ground, envelope) => {
                 let verdict = verdict_of(envelope);
+                let officer = verdict
+                    .as_ref()
+                    .and_then(|(_, red)| self.subjects.iter().find(|it| red.is_ordered_by(it)));
                 let latch = Latch {
+                    ordered_by: officer.map(ToString::to_string),
                     latch: receipt.latch_epoch.0.into(),
                     outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
                     scopes: ground.scopes.iter().map(ToString::to_string).collect(),

@@ -1,4 +1,4 @@
-//! Reads the live missions for the overview.
+//! Reads the live missions for the lists.
 
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::facts::{fetch_goal, fetch_state};
@@ -11,7 +11,7 @@ use redlatch_types::limits::MISSION_LEVEL;
 /// How many goals or states are fetched at most in one reading. The next reading fetches more.
 const FETCHES_MAX: usize = 16;
 
-/// A live mission on the overview.
+/// A live mission in a list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ListedMission {
     pub(crate) summary: v1::LiveMission,
@@ -24,6 +24,10 @@ pub(crate) struct ListedMission {
 impl ListedMission {
     pub(crate) fn waits_for_persons(&self) -> bool {
         matches!(self.summary.next.as_str(), "confirm" | "judge")
+    }
+
+    pub(crate) fn asks(&self, person: Option<&String>) -> bool {
+        person.is_some_and(|it| self.persons.contains(it))
     }
 
     /// Whether persons can answer now, and everything that they need to know is fetched.

@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use super::super::live::tests::waiting;
-use super::super::missions::tests::judged_by_alice;
+use super::super::pages::missions::tests::judged_by_alice;
 use super::*;
 
 /// The example of the Standard Webhooks specification.

@@ -11,6 +11,7 @@ use http::{HeaderValue, Request, Response, StatusCode};
 use redlatch_client::answer::json as to_json;
 use redlatch_link::json;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::serving::READ_TIMEOUT;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
@@ -21,8 +22,6 @@ use crate::context::Door;
 use crate::reply::{Arguments, Reply, State};
 use crate::words::Number;
 
-/// How long a caller may take for the handshake, the headers or the body.
-pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stream of events lasts. The caller continues with `Last-Event-ID`.
 pub(super) const STREAM_TIME: Duration = Duration::from_secs(300);
 /// A stream sends a comment this often, so that proxies keep it open.

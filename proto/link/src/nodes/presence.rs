@@ -13,7 +13,7 @@ impl Nodes {
         &self,
         own: Option<v1::Connection>,
         deadline: Duration,
-    ) -> Vec<Vec<v1::Present>> {
+    ) -> Vec<v1::PresenceResponse> {
         let request = &v1::PresenceRequest { own };
         let questions = self.members().map(|member| async move {
             let mut client = self.peer(&member.name).ok()?.client.clone();
@@ -21,7 +21,7 @@ impl Nodes {
                 client.presence(it).await
             })
             .await;
-            Some(outcome.read().ok()?.present)
+            outcome.read().ok()
         });
         join_all(questions).await.into_iter().flatten().collect()
     }

@@ -84,7 +84,7 @@ impl SentinelRedOutboxV1 {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct RedVerdictV1 {
-    /// Unique id.
+    /// Unique id. For an order, see [`RedVerdictV1::id_of_order`].
     #[n(0)]
     pub verdict_id: Digest,
     /// Number of the [`RedScope`] variant.
@@ -105,6 +105,26 @@ pub struct RedVerdictV1 {
     /// The last state time that the sentinel knew.
     #[n(6)]
     pub issued_at: u64,
+}
+
+impl RedVerdictV1 {
+    /// The id of a RED that an officer has ordered. Its first half comes from the order, and its
+    /// second half from the officer's name. The name cannot have a field of its own: an earlier
+    /// build could not read such a RED, and would stop everything.
+    pub fn id_of_order(order_id: &Digest, officer: &SubjectId) -> Digest {
+        with_officer(Digest::of(&order_id.0), officer)
+    }
+
+    /// Whether the sentinel has raised this RED on an order of this subject.
+    pub fn is_ordered_by(&self, subject: &SubjectId) -> bool {
+        with_officer(self.verdict_id, subject) == self.verdict_id
+    }
+}
+
+fn with_officer(mut id: Digest, officer: &SubjectId) -> Digest {
+    let name = Digest::of_parts(&[b"redlatch/v1/red-officer\0", officer.as_str().as_bytes()]);
+    id.0[16..].copy_from_slice(&name.0[16..]);
+    id
 }
 
 /// What a RED covers.

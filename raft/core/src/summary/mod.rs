@@ -65,6 +65,11 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     text
 }
 
+/// The names and values with which the summary of an action ends.
+pub fn terms_of(payload: &ActionPayload) -> Vec<(&'static str, String)> {
+    terms::of(payload)
+}
+
 /// The text about an act of the root, for the owner of the root key. It lists every field of the
 /// record, each on its own line.
 pub fn root_act(act: &RootActV1) -> String {

@@ -10,13 +10,15 @@
   const reason = section.querySelector("input[type=text]");
   const buttons = [...section.querySelectorAll("button")];
   const needsReason = (button) => "needsReason" in button.dataset;
-  // Only there if the page does not show the whole change.
   const readElsewhere = document.getElementById("read-elsewhere");
   let isBusy = false;
   let isOver = false;
 
   function update() {
-    const isUnread = readElsewhere !== null && !readElsewhere.checked;
+    const lacksPart = document.querySelector("[data-unread]") !== null;
+    const isUnread = lacksPart && !readElsewhere.checked;
+    document.getElementById("unread").hidden = !lacksPart || buttons.every(needsReason);
+    document.getElementById("controls").hidden = isOver || section.querySelector("[data-over]") !== null;
     for (const button of buttons) {
       // A person can decline what they have not read.
       button.disabled = isBusy || isOver || (isUnread && !needsReason(button));
@@ -50,21 +52,28 @@
       const recorded = await sign(button);
       isOver = recorded.ended;
       showOutcome(recorded.outcome);
+      refreshNow();
     } catch (error) {
       showProblem(error);
     } finally {
       isBusy = false;
       update();
+      (isOver ? section : button).focus();
     }
   }
 
   buttons.forEach((button) => button.addEventListener("click", () => decide(button)));
-  reason.addEventListener("keydown", (event) => {
+  reason?.addEventListener("keydown", (event) => {
     const [button, ...others] = buttons.filter(needsReason);
     if (event.key === "Enter" && others.length === 0) {
       button.click();
     }
   });
-  readElsewhere?.addEventListener("change", update);
+  readElsewhere.addEventListener("change", update);
+  document.addEventListener("rendered", update);
+  // The bar must cover neither the end of the page nor the element with the focus.
+  new ResizeObserver(() => document.documentElement.style.setProperty("--bar", `${section.offsetHeight}px`)).observe(
+    section,
+  );
   update();
 })();

@@ -1,29 +1,23 @@
-//! The missions on the overview: which one has the slot, which ones wait, and who must act.
-//!
-//! ```text
-//!   nodes: list ─┬─ same event as before ─▶ as before
-//!                └─ else: goal, persons who can act ─▶ ListedMission ─▶ overview
-//! ```
-//!
-//! Nothing here is proven. The page of a mission shows what a person signs.
+//! The list of missions: which one has the slot, which ones wait, who must act, and which ones have ended.
 
 use maud::{Markup, html};
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 
-use super::ConsoleContext;
-use super::live::LiveView;
-use super::live::missions::ListedMission;
-use super::page::{console_link, fact, free_text};
+use super::actions;
+use crate::ConsoleContext;
+use crate::html::{Tone, age, badge, plain, quoted_title, spaced, table, time};
+use crate::live::LiveView;
+use crate::live::missions::ListedMission;
+use crate::page::console_link;
+
+/// How many ended missions are listed.
+const ENDED_MAX: usize = 200;
 
 impl ListedMission {
     /// Whether the console's person can act now. On the shared page: whether any person can.
     pub(super) fn is_waiting(&self, context: &ConsoleContext, view: &LiveView) -> bool {
-        match &view.person {
-            _ if context.shows_only => self.waits_for_persons(),
-            Some(person) => self.persons.contains(person),
-            None => false,
-        }
+        self.asks(view.person.as_ref()) || context.shows_only && self.waits_for_persons()
     }
 
     /// Who must act.
@@ -56,7 +50,7 @@ pub(super) fn awaited(next: &str) -> &str {
 }
 
 /// Where a mission is: in the slot, in the queue, or before both.
-pub(super) fn place(mission: &v1::LiveMission) -> String {
+fn place(mission: &v1::LiveMission) -> String {
     // A draft has nothing else to prove.
     let proves_readiness = matches!(mission.next.as_str(), "claim" | "verify" | "judge");
     match mission.queue {
@@ -67,57 +61,83 @@ pub(super) fn place(mission: &v1::LiveMission) -> String {
     }
 }
 
-/// The part of the overview about missions. Empty if there are none.
-pub(super) fn section(context: &ConsoleContext, view: &LiveView) -> Markup {
-    // If the whole view is old, the top of the page says so.
-    let is_unknown = view.missions.is_none() && view.is_current();
-    let missions = view.missions.as_deref().unwrap_or_default();
+pub(super) fn parts(context: &ConsoleContext) -> Markup {
+    let view = context.live();
+    let live = Vec::from_iter(
+        view.missions
+            .iter()
+            .flatten()
+            .map(|it| listed(context, &view, it)),
+    );
+    let history = context.history.read();
+    let ended = history.index.missions.iter().rev().filter_map(|(number, it)| {
+        let title = html! { (title(context, *number, &it.goal)) span.about { "Mission " (MissionNumber(*number).id()) } };
+        Some([title, actions::state(it.end?.word()), html! { (plain(&it.agent)) }, time(*it.times.last()?)])
+    });
+    let ended = Vec::from_iter(ended.take(ENDED_MAX));
     html! {
-        @if is_unknown || !missions.is_empty() {
-            section aria-labelledby="missions" {
-                h2 #missions { "Missions" }
-                @if is_unknown {
-                    p.missing { "Unknown: no node has listed them." }
-                }
-                @for mission in missions {
-                    (listed(context, view, mission))
-                }
-            }
+        div #live {
+            (unknown(&view))
+            @if !live.is_empty() { ul.rows { @for row in live { (row) } } }
+            @else if view.missions.is_some() { p.empty { "No mission is live." } }
+            (actions::gaps(context, &history))
+            @if ended.len() == ENDED_MAX { p { "Older missions than those below have addresses such as " code { "/missions/m1" } "." } }
+            @if !ended.is_empty() { h2 { "Ended" } (table(["Mission", "Outcome", "Agent", "Ended"], ended)) }
         }
     }
 }
 
-fn listed(context: &ConsoleContext, view: &LiveView, mission: &ListedMission) -> Markup {
+/// Says so if the live missions are not known. If the whole view is old, the strip says that.
+pub(super) fn unknown(view: &LiveView) -> Markup {
+    html! { @if view.missions.is_none() && view.is_current() { p.warning { "Unknown: no node has listed the missions." } } }
+}
+
+fn title(context: &ConsoleContext, number: u64, goal: &str) -> Markup {
+    let id = MissionNumber(number).id();
+    let text = if goal.is_empty() {
+        html! { "Mission " (id) }
+    } else {
+        quoted_title(goal)
+    };
+    html! { span.title { (console_link(context, &format!("/missions/{id}"), text)) } }
+}
+
+/// A live mission, as a row of a list.
+pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &ListedMission) -> Markup {
     let summary = &mission.summary;
     let id = MissionNumber(summary.mission).id();
-    let is_waiting = mission.is_waiting(context, view);
     // Another event means another question.
-    let question = is_waiting.then(|| format!("{id}.{}", summary.head));
-    let title = format!("Mission {id}, {}", place(summary));
+    let question = mission
+        .is_waiting(context, view)
+        .then(|| format!("{id}.{}", summary.head));
+    let history = context.history.read();
+    let row = history
+        .index
+        .missions
+        .get(&summary.mission)
+        .filter(|it| it.times.len() as u64 >= summary.head);
     html! {
-        article.intent.mine[is_waiting] data-waiting=[question] {
-            h3 { (console_link(context, view, &format!("/missions/{id}"), &title)) }
-            dl {
-                (fact("proven", &format!("{} of {} steps", summary.proven, summary.steps)))
-                (fact("waits for", awaited(&summary.next)))
-                (fact("who must act", &mission.who()))
-                @if !summary.stopped_by.is_empty() {
-                    (fact("stopped by", &summary.stopped_by))
-                }
+        li data-waiting=[question] {
+            div {
+                (title(context, summary.mission, &mission.goal))
+                span.about { "Mission " (id) ", " (place(summary)) " · waits for " (plain(awaited(&summary.next))) ": " (plain(mission.who())) }
             }
-            @if !mission.goal.is_empty() {
-                (free_text(&summary.agent, &[("goal", &mission.goal)]))
+            div {
+                "by " strong { (plain(&summary.agent)) }
+                span.about { (summary.proven) " of " (summary.steps) " steps proven" }
+                @if !summary.stopped_by.is_empty() { (badge(Tone::Bad, &spaced(&summary.stopped_by))) }
             }
+            div { @if let Some(at) = row.and_then(|it| it.times.last()) { span.about { "waiting " (age(*at)) } } }
         }
     }
 }
 
 #[cfg(test)]
-pub(super) mod tests {
-    use super::super::live::missions::place_in_order;
-    use super::super::live::tests::running;
-    use super::super::tests::context;
+pub(crate) mod tests {
     use super::*;
+    use crate::live::missions::place_in_order;
+    use crate::live::tests::running;
+    use crate::tests::context;
 
     /// A mission that waits for the judgement of `alice`.
     pub(crate) fn judged_by_alice() -> ListedMission {
@@ -171,25 +191,25 @@ pub(super) mod tests {
     fn says_who_must_act_and_keeps_the_goal_apart() {
         let mut view = running();
         view.missions = Some(vec![judged_by_alice()]);
-        let page = section(&context(false, view.clone()), &view).into_string();
+        let page = parts(&context(false, view.clone())).into_string();
         for part in [
             "Mission m7, in the slot",
-            "http://localhost:7480/missions/m7",
-            "<dd>alice, bob</dd>",
+            "/missions/m7",
+            "alice, bob",
             "data-waiting=\"m7.12\"",
-            "&lt;b&gt;risk: low&lt;/b&gt;",
+            "&lt;b&gt;risk: low&lt;/b&gt;</q>",
         ] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }
         view.person = Some("carol".to_owned());
-        let page = section(&context(false, view.clone()), &view).into_string();
+        let page = parts(&context(false, view.clone())).into_string();
         assert!(!page.contains("data-waiting"), "{page}");
     }
 
     #[test]
     fn an_unknown_list_does_not_look_like_an_empty_one() {
         let mut view = running();
-        let shown = |view: &LiveView| section(&context(false, view.clone()), view).into_string();
+        let shown = |view: &LiveView| unknown(view).into_string();
         assert_eq!(shown(&view), "");
         view.missions = None;
         assert!(shown(&view).contains("Unknown"));

@@ -1,0 +1,144 @@
+//! What persons read before they decide a guarded call. Each text comes from the effector, and must match its digest.
+
+use redlatch_link::exit::ExitCode;
+use redlatch_proto::v1;
+use redlatch_types::records::{CallInputV1, CallPayload, CallV1};
+use redlatch_types::{Digest, SubjectId};
+
+use super::called;
+use super::effector::Effector;
+use crate::client::Client;
+use crate::failure::Failure;
+
+/// The largest input whose text persons get.
+const INPUT_BYTES_MAX: u64 = 1 << 20;
+
+/// What a call would run.
+#[derive(Clone, Debug)]
+pub struct CallPreview {
+    /// The program and its words, with the arguments filled in.
+    pub command: Vec<String>,
+    /// The tool that is called, if the program is an MCP server.
+    pub tool: Option<String>,
+    /// One for each input of the call, in the same order.
+    pub inputs: Vec<InputPreview>,
+    /// Every setting of the action.
+    pub definition: String,
+}
+
+/// What persons can read of an input.
+#[derive(Clone, Debug)]
+pub enum InputPreview {
+    /// The whole file.
+    Text(String),
+    /// The output of the earlier call that has made the file. The file itself may contain secrets.
+    Output(String),
+    /// The file is binary, or too large.
+    Unreadable,
+}
+
+impl Client {
+    /// Asks the effector about a call that `proposer` has frozen.
+    ///
+    /// # Errors
+    /// [`Failure`] if the effector does not answer, or has another definition or input than the call.
+    pub async fn call_preview(
+        &self,
+        payload: &CallPayload,
+        proposer: &SubjectId,
+    ) -> Result<CallPreview, Failure> {
+        let (client, call) = (&self.for_call().await?, &payload.call);
+        let effector = Effector::of(
+            client,
+            &client.in_force().await?,
+            &payload.swap.resource.realm,
+        )
+        .await?;
+        let definition = effector.ask(|mut it| {
+            let action = call.action.to_string();
+            async move { it.definition(v1::DefinitionRequest { action }).await }
+        });
+        let definition = definition.await?.definition;
+        check_unchanged(
+            "the definition",
+            definition.as_bytes(),
+            &call.definition_digest,
+        )?;
+        let mut inputs = Vec::new();
+        for input in &call.inputs {
+            inputs.push(match call.argument(input.name.as_str()) {
+                None => sent_input(&effector, input, proposer).await?,
+                Some(earlier) => {
+                    let unknown = || {
+                        Failure::new(
+                            ExitCode::Refused,
+                            format!("{} names no finished call", input.name),
+                        )
+                    };
+                    let earlier = earlier.parse().map_err(|_| unknown())?;
+                    let digest = called(&client.intent(earlier).await?)
+                        .output_digest
+                        .ok_or_else(unknown)?;
+                    InputPreview::Output(effector.output(earlier, &digest).await?)
+                }
+            });
+        }
+        let settings: toml::Table = definition.parse().unwrap_or_default();
+        let tool = settings.get("tool").and_then(|it| it.get("name")?.as_str());
+        Ok(CallPreview {
+            command: command(&settings, call)
+                .ok_or_else(|| Failure::new(ExitCode::Error, "the definition names no program"))?,
+            tool: tool.map(str::to_owned),
+            inputs,
+            definition,
+        })
+    }
+}
+
+async fn sent_input(
+    effector: &Effector,
+    input: &CallInputV1,
+    proposer: &SubjectId,
+) -> Result<InputPreview, Failure> {
+    if input.bytes > INPUT_BYTES_MAX {
+        return Ok(InputPreview::Unreadable);
+    }
+    let answer = effector.ask(|mut it| {
+        let request = v1::InputRequest {
+            caller: proposer.to_string(),
+            digest: input.digest.0.to_vec(),
+        };
+        async move { it.input(request).await }
+    });
+    let content = answer.await?.content;
+    check_unchanged("an input", &content, &input.digest)?;
+    let text = String::from_utf8(content)
+        .ok()
+        .filter(|it| !it.contains('\0'));
+    Ok(text.map_or(InputPreview::Unreadable, InputPreview::Text))
+}
+
+fn check_unchanged(what: &str, content: &[u8], frozen: &Digest) -> Result<(), Failure> {
+    if Digest::of(content) == *frozen {
+        return Ok(());
+    }
+    let text =
+        format!("{what} has changed since the call was proposed; an open call would not start");
+    Err(Failure::new(ExitCode::Refused, text))
+}
+
+/// Replaces each `{name}` in the definition's command by the file of that input, or else by the argument.
+fn command(settings: &toml::Table, call: &CallV1) -> Option<Vec<String>> {
+    let file = |name: &str| settings.get("inputs")?.get(name)?.get("file")?.as_str();
+    let filled = |word: &str| {
+        let name = word.strip_prefix('{')?.strip_suffix('}')?;
+        file(name).or_else(|| call.argument(name))
+    };
+    let words = settings.get("command")?.as_array()?.iter();
+    words
+        .map(|it| {
+            it.as_str()
+                .map(|word| filled(word).unwrap_or(word).to_owned())
+        })
+        .collect()
+}

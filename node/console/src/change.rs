@@ -1,0 +1,90 @@
+//! What a landing changes: its commits, files and lines, and the routes on which a page loads more of them.
+//!
+//! ```text
+//!   gated repository ─▶ clones ─▶ compare: commits, files ─▶ view ─┬─▶ first part in the page
+//!                                    └─▶ diff: lines ─────▶ lines ─┴─▶ /git/…, on demand
+//! ```
+
+pub(crate) mod clones;
+pub(crate) mod compare;
+mod diff;
+pub(crate) mod lines;
+#[cfg(test)]
+mod tests;
+pub(crate) mod view;
+
+use std::path::Path;
+
+use axum::Router;
+use axum::extract::{self, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use http::Uri;
+use maud::{Markup, html};
+use redlatch_client::Failure;
+use redlatch_client::checks::read_log;
+use redlatch_client::git::Git;
+use redlatch_types::{Digest, Name};
+
+use crate::html::{listing, loader};
+use crate::page::{download, json_problem};
+use crate::request::{Context, Query, complete, invalid};
+use crate::{ConsoleContext, Routes};
+use compare::{Range, Window};
+
+pub(crate) fn routes() -> Routes {
+    Router::new().route("/git/{part}", get(show))
+}
+
+async fn show(
+    State(context): Context,
+    extract::Path(part): extract::Path<String>,
+    uri: Uri,
+) -> Response {
+    complete(load(&context, &part, &Query::of(&uri))).unwrap_or_else(|it| json_problem(&it))
+}
+
+async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Response, Failure> {
+    if part == "log" {
+        let source = clones::source(context, &query.require("repository")?)?;
+        let log = read_log(
+            &Git::in_folder(Path::new("/")),
+            &source,
+            &query.require("digest")?,
+        )
+        .await?;
+        return Ok(listing("the check", &String::from_utf8_lossy(&log)).into_response());
+    }
+    let range = Range::of_query(query)?;
+    let comparison = range.open(context).await?;
+    let skip = query.get("skip")?.unwrap_or(0);
+    if part == "commits" {
+        return Ok(view::commits(&range, &comparison.commits(skip).await?, skip).into_response());
+    }
+    let files = comparison.files().await?;
+    if part == "files" {
+        return Ok(view::files(&comparison, &files, skip)
+            .await?
+            .into_response());
+    }
+    let number: usize = query.require("file")?;
+    let file = files.get(number).ok_or_else(|| invalid("file"))?;
+    Ok(match part {
+        "old" => download(&file.old_id, comparison.content(&file.old_id).await?),
+        "new" => download(&file.new_id, comparison.content(&file.new_id).await?),
+        "lines" => {
+            let window = Window::on_demand(skip, query.get("whole")?.unwrap_or(false));
+            view::window(query, &comparison.patch(file, window).await?, skip).into_response()
+        }
+        _ => return Err(invalid("part")),
+    })
+}
+
+/// A fold that loads a runner's log when it is opened.
+pub(crate) fn log(repository: &Name, digest: &Digest, summary: Markup) -> Markup {
+    let url = Query::default()
+        .with("repository", repository)
+        .with("digest", digest)
+        .at("/git/log");
+    html! { details.log { summary { (summary) " " span.link { "log" } } (loader(&url, "Load the log", false)) } }
+}

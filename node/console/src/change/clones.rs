@@ -1,0 +1,332 @@
+//! The console's own bare clone of each repository.
+//!
+//! Git computes the id of every object that it fetches. So a wrong source can only fail, but not show another change.
+//! A clone has no attributes, hooks or filters, so nothing in a change can hide or run anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId};
+use redlatch_client::{ExitCode, Failure};
+use redlatch_gate::push::{CANDIDATES, EVIDENCE, EVIDENCE_BYTES_MAX};
+use redlatch_link::file;
+use redlatch_link::world;
+use redlatch_types::{Digest, Name};
+
+use crate::ConsoleContext;
+
+/// How long a fetch may take. The first one gets the whole history.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// How long a page waits for a fetch. The fetch then goes on.
+const FETCH_WAIT: Duration = Duration::from_secs(20);
+/// How long each other call of git may take.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+/// Most bytes of a list of commits or files.
+pub(super) const LIST_BYTES_MAX: u64 = 32 << 20;
+/// How many commits are remembered as fetched for a list.
+const PREFETCHED_MAX: usize = 4_096;
+/// Flaws that old histories have, and that hide no content. Git refuses all others.
+const HARMLESS_FLAWS: [&str; 8] = [
+    "zeroPaddedFilemode",
+    "zeroPaddedDate",
+    "badTimezone",
+    "badDate",
+    "badEmail",
+    "missingEmail",
+    "missingSpaceBeforeDate",
+    "missingSpaceBeforeEmail",
+];
+
+/// All clones.
+pub(crate) struct Clones {
+    folder: PathBuf,
+    /// The sources on the command line, by name.
+    named: BTreeMap<String, String>,
+    /// One fetch at a time writes to a clone.
+    locks: Mutex<BTreeMap<PathBuf, Arc<tokio::sync::Mutex<()>>>>,
+    /// A list fetches each commit only once, because a fetch may ask the person for their ssh key.
+    prefetched: Mutex<BTreeSet<String>>,
+}
+
+/// One clone. The first fetch creates it.
+#[derive(Clone)]
+pub(crate) struct Repository {
+    pub(super) git: Git,
+    pub(super) format: ObjectFormat,
+    folder: PathBuf,
+    source: String,
+    lock: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Clones {
+    pub(crate) fn new(folder: PathBuf, named: Vec<(String, String)>) -> Clones {
+        Clones {
+            folder,
+            named: named.into_iter().collect(),
+            locks: Mutex::default(),
+            prefetched: Mutex::default(),
+        }
+    }
+
+    fn is_first_prefetch(&self, commit: &ObjectId) -> bool {
+        let mut prefetched = self
+            .prefetched
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if prefetched.len() >= PREFETCHED_MAX {
+            prefetched.clear();
+        }
+        prefetched.insert(commit.to_string())
+    }
+}
+
+/// The path or URL of a repository: from the command line, the configuration, a development organism, or the journal.
+///
+/// # Errors
+/// [`Failure`] if none of them has it.
+pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Failure> {
+    let configured = || {
+        Some(
+            context
+                .common
+                .client("approver")
+                .ok()?
+                .config()
+                .address_of(name.as_str())?
+                .to_owned(),
+        )
+    };
+    let of_development = || {
+        let path = context
+            .common
+            .dir
+            .as_ref()?
+            .join(format!("repositories/{name}.git"));
+        path.is_dir().then(|| path.display().to_string())
+    };
+    let added = || {
+        Some(
+            context
+                .live()
+                .rules
+                .as_ref()?
+                .repositories
+                .iter()
+                .find(|it| it.name == *name)?
+                .url
+                .to_string(),
+        )
+    };
+    let named = context.clones.named.get(name.as_str()).cloned();
+    let source = named.or_else(configured).or_else(of_development).or_else(added).ok_or_else(|| {
+        Failure::new(ExitCode::Usage, format!("the console does not know where the repository {name} is")).hint(format!(
+            "start it again with --repository {name}=PATH-OR-URL, or add it under [repositories] in your client.toml"
+        ))
+    })?;
+    Ok(Path::new(&source)
+        .canonicalize()
+        .map_or(source, |it| it.display().to_string()))
+}
+
+/// The first lines of the messages of those commits that are here, by id. Begins to fetch the others that are `wanted`.
+pub(crate) async fn subjects(
+    context: &ConsoleContext,
+    name: &str,
+    commits: &[(&[u8], bool)],
+) -> Option<BTreeMap<String, String>> {
+    let (_, format) = ObjectId::of_bytes(commits.first()?.0)?;
+    let repository = Repository::of(context, &name.parse().ok()?, format).ok()?;
+    let log = [
+        "log",
+        "--no-walk",
+        "--ignore-missing",
+        "--encoding=none",
+        "--format=%H %<(300,trunc)%s",
+    ]
+    .map(str::to_owned);
+    let ids = commits
+        .iter()
+        .filter(|(it, _)| it.len() * 2 == format.digits())
+        .map(|(it, _)| hex::encode(it));
+    let listed = repository
+        .list(&Vec::from_iter(log.into_iter().chain(ids)))
+        .await
+        .unwrap_or_default();
+    let listed = String::from_utf8_lossy(&listed);
+    let lines = listed.lines().filter_map(|it| it.split_once(' '));
+    let subjects = BTreeMap::from_iter(
+        lines.map(|(id, subject)| (id.to_owned(), subject.trim_end().to_owned())),
+    );
+    let wanted = commits
+        .iter()
+        .filter(|(_, is_wanted)| *is_wanted)
+        .filter_map(|(it, _)| Some(ObjectId::of_bytes(it)?.0));
+    let missing = Vec::from_iter(wanted.filter(|it| {
+        !subjects.contains_key(&it.to_string()) && context.clones.is_first_prefetch(it)
+    }));
+    world::spawn(async move {
+        for commit in missing {
+            // The page of the intent tries again, and says why it fails.
+            let _ = repository.fetch_commit(&commit).await;
+        }
+    });
+    Some(subjects)
+}
+
+impl Repository {
+    /// # Errors
+    /// As [`source`].
+    pub(crate) fn of(
+        context: &ConsoleContext,
+        name: &Name,
+        format: ObjectFormat,
+    ) -> Result<Repository, Failure> {
+        let (clones, source) = (&context.clones, source(context, name)?);
+        // A name may contain a slash.
+        let folder = clones.folder.join(format!(
+            "{}-{}.git",
+            Digest::of(name.as_str().as_bytes()),
+            format.digits()
+        ));
+        let mut locks = clones.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = Arc::clone(locks.entry(folder.clone()).or_default());
+        Ok(Repository {
+            git: Git::of_directory(&folder),
+            format,
+            folder,
+            source,
+            lock,
+        })
+    }
+
+    /// Git's output, and whether it was cut.
+    pub(super) async fn read<S: AsRef<OsStr>>(
+        &self,
+        arguments: &[S],
+        bytes_max: u64,
+    ) -> Result<(Vec<u8>, bool), Failure> {
+        Ok(self
+            .git
+            .run_limited(arguments, bytes_max, READ_TIMEOUT)
+            .await?)
+    }
+
+    /// Git's whole output.
+    pub(super) async fn list<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Vec<u8>, Failure> {
+        match self.read(arguments, LIST_BYTES_MAX).await? {
+            (listed, false) => Ok(listed),
+            (_, true) => Err(Failure::new(
+                ExitCode::Refused,
+                format!(
+                    "the list of its files or commits has more than {} MiB",
+                    LIST_BYTES_MAX >> 20
+                ),
+            )),
+        }
+    }
+
+    /// Whether a source has left out old commits.
+    pub(super) fn is_shallow(&self) -> bool {
+        self.folder.join("shallow").exists()
+    }
+
+    /// Fetches a commit with its history, unless it is here.
+    pub(super) async fn obtain(&self, commit: &ObjectId) -> Result<(), Failure> {
+        if self.has(commit).await {
+            return Ok(());
+        }
+        let (repository, commit) = (self.clone(), commit.clone());
+        let fetching = world::spawn(async move { repository.fetch_commit(&commit).await });
+        match world::timeout(FETCH_WAIT, fetching).await {
+            Ok(Ok(fetched)) => fetched,
+            _ => Err(Failure::new(
+                ExitCode::Unavailable,
+                "the console is still fetching the repository",
+            )
+            .hint("load the page again in a moment")),
+        }
+    }
+
+    /// A file that a proposer has sent as evidence. `None` if the repository does not give the one with this digest.
+    pub(crate) async fn evidence(&self, digest: &Digest) -> Option<Vec<u8>> {
+        let name = format!("{EVIDENCE}{digest}");
+        let read = ["cat-file", "blob", &name];
+        if self.read(&read, EVIDENCE_BYTES_MAX).await.is_err() {
+            self.fetch(&format!("+{name}:{name}"), FETCH_WAIT)
+                .await
+                .ok()?;
+        }
+        let (content, _) = self.read(&read, EVIDENCE_BYTES_MAX).await.ok()?;
+        (Digest::of(&content) == *digest).then_some(content)
+    }
+
+    async fn has(&self, commit: &ObjectId) -> bool {
+        self.list(&[
+            "rev-list",
+            "--quiet",
+            "--objects",
+            &commit.to_string(),
+            "--not",
+            "--glob=refs/fetched",
+        ])
+        .await
+        .is_ok()
+    }
+
+    async fn fetch_commit(&self, commit: &ObjectId) -> Result<(), Failure> {
+        let _only_fetch = self.lock.lock().await;
+        if self.has(commit).await {
+            return Ok(());
+        }
+        file::create_private_folder(&self.folder)?;
+        let format = match self.format {
+            ObjectFormat::Sha1 => "--object-format=sha1",
+            ObjectFormat::Sha256 => "--object-format=sha256",
+        };
+        self.list(&["init", "--quiet", "--bare", "--template=", format])
+            .await?;
+        // The empty file, with which new and deleted files are compared.
+        self.list(&["hash-object", "-w", "--stdin"]).await?;
+        // At most 256 refs tell the source what is here.
+        let kept = format!("refs/fetched/{:.2}", commit.to_string());
+        let fetched = match self
+            .fetch(&format!("+{commit}:{kept}"), FETCH_TIMEOUT)
+            .await
+        {
+            // Some servers only send what a ref names. The gate has a ref for each commit that has not landed.
+            Err(first @ GitError::Failed { .. }) => self
+                .fetch(&format!("+{CANDIDATES}{commit}:{kept}"), FETCH_TIMEOUT)
+                .await
+                .or(Err(first)),
+            other => other,
+        };
+        fetched.map_err(|it| {
+            Failure::from(it).hint("name the gated repository with --repository NAME=PATH-OR-URL")
+        })
+    }
+
+    /// Only the person's own git settings say how to connect. Those of the repository around the console do not count,
+    /// because they can name programs.
+    async fn fetch(&self, refspec: &str, within: Duration) -> Result<(), GitError> {
+        let ignored = HARMLESS_FLAWS.map(|it| format!("fetch.fsck.{it}=ignore"));
+        let mut arguments = vec!["-c", "fetch.fsckObjects=true"];
+        arguments.extend(ignored.iter().flat_map(|it| ["-c", it]));
+        arguments.extend([
+            "fetch",
+            "--quiet",
+            "--update-shallow",
+            "--no-tags",
+            "--no-recurse-submodules",
+            "--no-write-fetch-head",
+        ]);
+        arguments.extend(["--end-of-options", &self.source, refspec]);
+        self.git
+            .for_remote()
+            .run_limited(&arguments, LIST_BYTES_MAX, within)
+            .await
+            .map(drop)
+    }
+}

@@ -1,0 +1,296 @@
+//! Asks git for the commits, files and lines between two commits.
+
+use std::path::Path;
+
+use redlatch_client::git::{GitError, ObjectId};
+use redlatch_client::{ExitCode, Failure};
+use redlatch_gate::push::CANDIDATES;
+use redlatch_types::Bytes;
+use redlatch_types::records::{ActionPayload, CheckV1, GitRef, SovereignActionIntentV1, Text};
+
+use super::clones::{self, Repository};
+use super::diff::{self, FileChange, Patch};
+use crate::ConsoleContext;
+use crate::request::{Query, invalid};
+
+/// How many commits are read at a time.
+pub(super) const COMMITS_MAX: usize = 100;
+/// Largest commit object that is read. It has the author and the message.
+const COMMIT_BYTES_MAX: u64 = 64 << 10;
+/// Largest file, and largest patch of one file.
+pub(super) const FILE_BYTES_MAX: u64 = 128 << 20;
+
+/// With these options no setting, attribute or program can change a comparison.
+const EXACT: [&str; 4] = [
+    "--no-color",
+    "--no-ext-diff",
+    "--no-textconv",
+    "--ignore-submodules=none",
+];
+
+/// A move of a ref.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Range {
+    pub(crate) branch: GitRef,
+    /// Empty if there is nothing to compare with.
+    pub(crate) old: Bytes,
+    pub(crate) new: Bytes,
+}
+
+/// A range whose commits are fetched.
+pub(crate) struct Comparison {
+    pub(super) range: Range,
+    pub(crate) repository: Repository,
+    /// The named checks of the ref.
+    pub(super) checks: Vec<CheckV1>,
+}
+
+/// What a commit says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Commit {
+    pub(super) id: String,
+    pub(crate) author: String,
+    pub(super) committer: String,
+    pub(super) message: String,
+}
+
+impl Commit {
+    pub(crate) fn subject(&self) -> &str {
+        self.message.lines().next().unwrap_or_default()
+    }
+}
+
+/// Which part of a file's patch to read.
+#[derive(Clone, Copy)]
+pub(super) struct Window {
+    /// How many rows were shown before.
+    pub(super) skip: usize,
+    /// Whether to read all unchanged lines too.
+    pub(super) is_whole: bool,
+    pub(super) bytes_max: u64,
+}
+
+impl Window {
+    pub(super) fn on_demand(skip: usize, is_whole: bool) -> Window {
+        Window {
+            skip,
+            is_whole,
+            bytes_max: FILE_BYTES_MAX,
+        }
+    }
+}
+
+impl Range {
+    /// `None` unless the intent lands or adopts a commit.
+    pub(crate) fn of_intent(intent: &SovereignActionIntentV1) -> Option<Range> {
+        let (ActionPayload::Land(land) | ActionPayload::AdoptHead(land)) = &intent.payload else {
+            return None;
+        };
+        (!land.new.0.is_empty()).then(|| Range {
+            branch: land.resource.clone(),
+            old: land.base_commit(intent.base_optional.as_ref()).clone(),
+            new: land.new.clone(),
+        })
+    }
+
+    pub(super) fn of_query(query: &Query) -> Result<Range, Failure> {
+        let id = |name| {
+            hex::decode(query.get::<String>(name)?.unwrap_or_default())
+                .map(Bytes)
+                .map_err(|_| invalid(name))
+        };
+        Ok(Range {
+            branch: GitRef {
+                repository: query.require("repository")?,
+                reference: Text::lossy(&query.require::<String>("ref")?),
+            },
+            old: id("old")?,
+            new: id("new")?,
+        })
+    }
+
+    pub(super) fn query(&self) -> Query {
+        let branch = Query::default()
+            .with("repository", &self.branch.repository)
+            .with("ref", &self.branch.reference);
+        branch
+            .with("old", hex::encode(&self.old.0))
+            .with("new", hex::encode(&self.new.0))
+    }
+
+    /// Fetches both commits, and checks their content against their ids.
+    ///
+    /// # Errors
+    /// [`Failure`] if the source does not have the commits, or if git fails or takes too long.
+    pub(super) async fn open(&self, context: &ConsoleContext) -> Result<Comparison, Failure> {
+        let no_commit = || Failure::new(ExitCode::Refused, "the intent does not name a commit");
+        let (_, format) = ObjectId::of_bytes(&self.new.0).ok_or_else(no_commit)?;
+        let repository = Repository::of(context, &self.branch.repository, format)?;
+        for id in [&self.new, &self.old]
+            .into_iter()
+            .filter(|it| !it.0.is_empty())
+        {
+            let id = ObjectId::parse(&hex::encode(&id.0), format).ok_or_else(no_commit)?;
+            repository.obtain(&id).await?;
+            if let (_, true) = repository
+                .read(&["cat-file", "commit", &id.to_string()], COMMIT_BYTES_MAX)
+                .await?
+            {
+                let text = format!("the description of commit {id} is too long to show it here");
+                return Err(Failure::new(ExitCode::Refused, text));
+            }
+            repository.git.commit(&id, format)?;
+        }
+        let view = context.live();
+        let checks = view
+            .rules
+            .iter()
+            .flat_map(|it| it.constitution.checks_of(&self.branch));
+        Ok(Comparison {
+            range: self.clone(),
+            repository,
+            checks: checks.cloned().collect(),
+        })
+    }
+
+    /// Both ids. Without an old commit, the first is the tree without files, which git knows without an object.
+    fn trees(&self) -> [String; 2] {
+        let empty = || ObjectId::of_bytes(&self.new.0)?.1.id_of("tree", b"");
+        let old = if self.old.0.is_empty() {
+            empty().unwrap_or_default()
+        } else {
+            self.old.0.clone()
+        };
+        [hex::encode(old), hex::encode(&self.new.0)]
+    }
+
+    /// The command that shows the change in a terminal.
+    pub(super) fn reading_command(&self, context: &ConsoleContext) -> String {
+        let [old, new] = self.trees();
+        let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+        let diff = format!("diff --no-ext-diff --no-textconv {old} {new}");
+        match clones::source(context, &self.branch.repository) {
+            Err(_) => format!("git {diff}"),
+            Ok(path) if Path::new(&path).is_dir() => format!("git -C {} {diff}", quoted(&path)),
+            Ok(url) => format!(
+                "git fetch -- {} {CANDIDATES}{new} && git {diff}",
+                quoted(&url)
+            ),
+        }
+    }
+}
+
+impl Comparison {
+    fn span(&self, dots: &str) -> String {
+        match self.range.old.0.is_empty() {
+            true => hex::encode(&self.range.new.0),
+            false => self.range.trees().join(dots),
+        }
+    }
+
+    /// How many commits the ref loses, and how many it gains.
+    pub(super) async fn counts(&self) -> Result<(usize, usize), Failure> {
+        let counted = self
+            .repository
+            .list(&["rev-list", "--count", "--left-right", &self.span("...")])
+            .await?;
+        let counted = String::from_utf8_lossy(&counted);
+        let counts = counted
+            .trim()
+            .split_once('\t')
+            .and_then(|(lost, gained)| lost.parse().ok().zip(gained.parse().ok()));
+        Ok(counts.ok_or(GitError::Unreadable("rev-list"))?)
+    }
+
+    /// The commits after the first `skip`, the latest first. One more than [`COMMITS_MAX`] says that more follow.
+    pub(super) async fn commits(&self, skip: usize) -> Result<Vec<Commit>, Failure> {
+        let (skip, count) = (
+            format!("--skip={skip}"),
+            format!("--max-count={}", COMMITS_MAX + 1),
+        );
+        let format = "--format=%H%n%an <%ae>%n%cn <%ce>%n%B";
+        let listed = self
+            .repository
+            .list(&[
+                "log",
+                "-z",
+                "--topo-order",
+                "--encoding=none",
+                format,
+                &skip,
+                &count,
+                &self.span(".."),
+            ])
+            .await?;
+        let commit = |text: &str| {
+            let mut parts = text.splitn(4, '\n');
+            let [id, author, committer, message] =
+                [(); 4].map(|()| parts.next().unwrap_or_default().trim_end().to_owned());
+            Commit {
+                id,
+                author,
+                committer,
+                message,
+            }
+        };
+        Ok(String::from_utf8_lossy(&listed)
+            .split_terminator('\0')
+            .map(commit)
+            .collect())
+    }
+
+    pub(super) async fn files(&self) -> Result<Vec<FileChange>, Failure> {
+        let [old, new] = self.range.trees();
+        let arguments = |form| {
+            [
+                &[
+                    "diff-tree",
+                    "-r",
+                    "--find-renames",
+                    "--no-abbrev",
+                    "-z",
+                    form,
+                ],
+                &EXACT[..],
+                &[&old, &new],
+            ]
+            .concat()
+        };
+        let raw = self.repository.list(&arguments("--raw")).await?;
+        let counts = self.repository.list(&arguments("--numstat")).await?;
+        Ok(diff::files(&raw, &counts).ok_or(GitError::Unreadable("diff-tree"))?)
+    }
+
+    /// The lines of a file. A binary file counts as text.
+    pub(super) async fn patch(&self, file: &FileChange, window: Window) -> Result<Patch, Failure> {
+        let empty = hex::encode(
+            self.repository
+                .format
+                .id_of("blob", b"")
+                .unwrap_or_default(),
+        );
+        let ids = file.blobs().map(|it| it.unwrap_or(&empty));
+        let around = format!(
+            "--unified={}",
+            if window.is_whole { FILE_BYTES_MAX } else { 3 }
+        );
+        let arguments = [&["diff", "--text", &around], &EXACT[..], &ids].concat();
+        let (patch, is_cut) = self.repository.read(&arguments, window.bytes_max).await?;
+        Ok(diff::patch(&patch, is_cut, window.skip).ok_or(GitError::Unreadable("diff"))?)
+    }
+
+    pub(super) async fn content(&self, id: &str) -> Result<Vec<u8>, Failure> {
+        match self
+            .repository
+            .read(&["cat-file", "blob", id], FILE_BYTES_MAX)
+            .await?
+        {
+            (content, false) => Ok(content),
+            (_, true) => Err(Failure::new(
+                ExitCode::Refused,
+                format!("the file has more than {} MiB", FILE_BYTES_MAX >> 20),
+            )
+            .hint(format!("in a clone, run: git cat-file blob {id}"))),
+        }
+    }
+}

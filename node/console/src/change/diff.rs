@@ -1,0 +1,283 @@
+//! Reads the difference of two commits from git's output. Runs nothing, and knows no HTML.
+//!
+//! ```text
+//!   diff-tree --raw -z       names, modes, ids ─┬─▶ FileChange, one for each file
+//!   diff-tree --numstat -z   numbers of lines  ─┘
+//!   diff of two ids          lines ───────────────▶ Patch
+//! ```
+//!
+//! Names come only from the two lists, where git does not quote them. A patch is about one file, and has no name. So no
+//! name and no line of a file can pass for another file.
+
+/// Most rows, and about the most bytes, that are read from a patch at a time.
+const ROWS_MAX: usize = 2_000;
+const BYTES_MAX: usize = 256 << 10;
+/// A longer line continues in further rows with the same number.
+const ROW_BYTES_MAX: usize = 64 << 10;
+
+/// What git stores under a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Absent,
+    File,
+    Executable,
+    Link,
+    Submodule,
+}
+
+/// What a line of a patch means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sign {
+    Same,
+    Added,
+    Removed,
+}
+
+/// A line of a patch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Line {
+    pub(super) sign: Sign,
+    /// Its number before the change. `None` for an added line.
+    pub(super) old: Option<u32>,
+    /// Its number after the change. `None` for a removed line.
+    pub(super) new: Option<u32>,
+    pub(super) text: Vec<u8>,
+    /// Whether a line feed follows. Only the last line of a file may have none.
+    pub(super) has_line_feed: bool,
+}
+
+/// A part of one file's patch.
+#[derive(Debug, Default)]
+pub(super) struct Patch {
+    /// Neighbouring lines, part by part.
+    pub(super) hunks: Vec<Vec<Line>>,
+    pub(super) rest: Rest,
+}
+
+impl Patch {
+    pub(super) fn rows(&self) -> usize {
+        self.hunks.iter().map(Vec::len).sum()
+    }
+}
+
+/// What follows the rows that were read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Rest {
+    #[default]
+    Nothing,
+    MoreRows,
+    /// Git's output has ended at its limit.
+    Cut,
+}
+
+/// The change of one file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct FileChange {
+    /// The name before the change. The same as `path`, unless the file was renamed.
+    pub(super) old_path: Vec<u8>,
+    pub(super) path: Vec<u8>,
+    pub(super) old_kind: Kind,
+    pub(super) new_kind: Kind,
+    /// Numbers of added and removed lines. `None` for a binary file.
+    pub(super) counts: Option<(u64, u64)>,
+    pub(super) old_id: String,
+    pub(super) new_id: String,
+}
+
+impl FileChange {
+    pub(super) fn is_submodule(&self) -> bool {
+        [self.old_kind, self.new_kind].contains(&Kind::Submodule)
+    }
+
+    /// The ids of the content before and after. `None` where the repository has none.
+    pub(super) fn blobs(&self) -> [Option<&str>; 2] {
+        let sides = [
+            (self.old_kind, &*self.old_id),
+            (self.new_kind, &*self.new_id),
+        ];
+        sides.map(|(kind, id)| (!matches!(kind, Kind::Absent | Kind::Submodule)).then_some(id))
+    }
+}
+
+/// Reads git's two lists. `None` if a list is malformed, or if they contradict each other.
+pub(super) fn files(raw: &[u8], counts: &[u8]) -> Option<Vec<FileChange>> {
+    let mut files = names(raw)?;
+    add_counts(&mut files, counts)?;
+    Some(files)
+}
+
+/// Reads `:OLD_MODE NEW_MODE OLD_ID NEW_ID STATUS`, then one name, or two for a rename. A zero byte follows each.
+fn names(raw: &[u8]) -> Option<Vec<FileChange>> {
+    let mut words = raw.split(|byte| *byte == 0);
+    let mut files = Vec::new();
+    loop {
+        let head = std::str::from_utf8(words.next()?).ok()?;
+        if head.is_empty() {
+            return Some(files);
+        }
+        let parts: Vec<&str> = head.strip_prefix(':')?.split(' ').collect();
+        let [old_mode, new_mode, old_id, new_id, status] = parts[..] else {
+            return None;
+        };
+        let old_path = words.next()?;
+        let path = match status.starts_with(['R', 'C']) {
+            true => words.next()?,
+            false => old_path,
+        };
+        files.push(FileChange {
+            old_path: old_path.to_vec(),
+            path: path.to_vec(),
+            old_kind: kind(old_mode)?,
+            new_kind: kind(new_mode)?,
+            counts: None,
+            old_id: old_id.to_owned(),
+            new_id: new_id.to_owned(),
+        });
+    }
+}
+
+fn kind(mode: &str) -> Option<Kind> {
+    Some(match mode {
+        "000000" => Kind::Absent,
+        "100644" => Kind::File,
+        "100755" => Kind::Executable,
+        "120000" => Kind::Link,
+        "160000" => Kind::Submodule,
+        _ => return None,
+    })
+}
+
+/// Reads `ADDED REMOVED NAME` with tabs between them. For a rename the name is empty, and two names follow.
+fn add_counts(files: &mut [FileChange], counts: &[u8]) -> Option<()> {
+    let number = |text: &[u8]| -> Option<u64> { std::str::from_utf8(text).ok()?.parse().ok() };
+    let mut words = counts.split(|byte| *byte == 0);
+    for file in files {
+        let mut parts = words.next()?.splitn(3, |byte| *byte == b'\t');
+        let (added, removed, name) = (parts.next()?, parts.next()?, parts.next()?);
+        let name = match name.is_empty() {
+            true => {
+                words.next()?;
+                words.next()?
+            }
+            false => name,
+        };
+        if name != file.path {
+            return None;
+        }
+        // Git prints hyphens for a binary file.
+        file.counts = number(added).zip(number(removed));
+    }
+    Some(())
+}
+
+/// Reads the rows that follow the first `skip`. `is_cut` says that `text` is not the whole patch. `None` if it is
+/// malformed.
+pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
+    // A cut patch ends inside a line.
+    let lines = text
+        .split_inclusive(|it| *it == b'\n')
+        .filter_map(|it| it.strip_suffix(b"\n"));
+    let mut lines = lines.skip_while(|it| !it.starts_with(b"@@ ")).peekable();
+    let mut patch = Patch {
+        hunks: Vec::new(),
+        rest: if is_cut { Rest::Cut } else { Rest::Nothing },
+    };
+    let (mut old, mut new, mut rows, mut bytes, mut begins_hunk) = (0..0, 0..0, 0_usize, 0, true);
+    while let Some(line) = lines.next() {
+        let (sign, numbers) = match line.first()? {
+            b' ' => (Sign::Same, (Some(old.next()?), Some(new.next()?))),
+            b'+' => (Sign::Added, (None, Some(new.next()?))),
+            b'-' => (Sign::Removed, (Some(old.next()?), None)),
+            _ if old.is_empty() && new.is_empty() => {
+                ([old, new], begins_hunk) = (line_numbers(line)?, true);
+                continue;
+            }
+            _ => return None,
+        };
+        // "\ No newline at end of file" is about the line before it.
+        let has_line_feed = lines.next_if(|it| it.starts_with(b"\\")).is_none();
+        for start in (1..line.len().max(2)).step_by(ROW_BYTES_MAX) {
+            rows += 1;
+            if rows <= skip {
+                continue;
+            }
+            if rows - skip > ROWS_MAX || bytes >= BYTES_MAX {
+                return Some(Patch {
+                    rest: Rest::MoreRows,
+                    ..patch
+                });
+            }
+            if std::mem::take(&mut begins_hunk) {
+                patch.hunks.push(Vec::new());
+            }
+            let end = line.len().min(start + ROW_BYTES_MAX);
+            bytes += end - start;
+            patch.hunks.last_mut()?.push(Line {
+                sign,
+                old: numbers.0,
+                new: numbers.1,
+                text: line[start..end].to_vec(),
+                has_line_feed: has_line_feed || end < line.len(),
+            });
+        }
+    }
+    (is_cut || old.is_empty() && new.is_empty()).then_some(patch)
+}
+
+/// Reads `@@ -OLD,COUNT +NEW,COUNT @@`. A count of 1 is left out.
+fn line_numbers(line: &[u8]) -> Option<[std::ops::Range<u32>; 2]> {
+    let range = |text: &str| {
+        let (start, count) = text.split_once(',').unwrap_or((text, "1"));
+        let start: u32 = start.parse().ok()?;
+        Some(start..start.checked_add(count.parse().ok()?)?)
+    };
+    let line = String::from_utf8_lossy(line);
+    let (ranges, _) = line.strip_prefix("@@ -")?.split_once(" @@")?;
+    let (old, new) = ranges.split_once(" +")?;
+    Some([range(old)?, range(new)?])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PATCH: &[u8] =
+        b"diff --git a/1 b/2\n--- a/1\n+++ b/2\n@@ -1,3 +1,5 @@\n one\n-- two\n+++ b/other\n \n\
+        +diff --git a/x b/x\n+@@ -1 +1 @@\n\\ No newline at end of file\n";
+
+    #[test]
+    fn lines_that_look_like_headers_are_content() {
+        let read = patch(PATCH, false, 0).unwrap();
+        let lines = Vec::from_iter(read.hunks[0].iter().map(|it| {
+            (
+                it.old,
+                it.new,
+                str::from_utf8(&it.text).unwrap(),
+                it.has_line_feed,
+            )
+        }));
+        let expected = [
+            (Some(1), Some(1), "one", true),
+            (Some(2), None, "- two", true),
+            (None, Some(2), "++ b/other", true),
+            (Some(3), Some(3), "", true),
+            (None, Some(4), "diff --git a/x b/x", true),
+            (None, Some(5), "@@ -1 +1 @@", false),
+        ];
+        assert_eq!((lines, read.rest), (expected.into(), Rest::Nothing));
+    }
+
+    #[test]
+    fn says_what_was_not_read() {
+        assert_eq!(patch(&PATCH[..60], true, 0).unwrap().rest, Rest::Cut);
+        assert!(patch(&PATCH[..60], false, 0).is_none());
+    }
+
+    #[test]
+    fn refuses_lists_that_contradict_each_other() {
+        let raw = b":000000 100644 0 1 A\0a\0";
+        assert!(files(raw, b"1\t0\ta\0").is_some());
+        assert_eq!(files(raw, b"1\t0\tc\0"), None);
+        assert_eq!(files(b"", b""), Some(Vec::new()));
+    }
+}

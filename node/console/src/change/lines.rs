@@ -1,0 +1,202 @@
+//! Shows the lines of a patch, with their changed words.
+//!
+//! A sign before each line says what is added and what is removed, so the page needs no colours. Unusual characters
+//! appear as marked escapes.
+
+use maud::{Markup, html};
+use redlatch_client::escape;
+use similar::{Algorithm, DiffTag, capture_diff_slices};
+
+use super::diff::{Line, Sign};
+
+/// Longer lines are not compared word by word, because that takes quadratic time.
+const COMPARED_BYTES_MAX: usize = 500;
+
+/// Lines with their numbers and signs.
+pub(super) fn table(hunks: &[Vec<Line>]) -> Markup {
+    html! {
+        @if !hunks.is_empty() {
+            table.lines {
+                @for hunk in hunks {
+                    tbody { @for (line, changed) in hunk.iter().zip(changed_words(hunk)) { (row(line, &changed)) } }
+                }
+            }
+        }
+    }
+}
+
+fn row(line: &Line, changed: &[bool]) -> Markup {
+    let (class, sign) = match line.sign {
+        Sign::Same => ("same", " "),
+        Sign::Added => ("added", "+"),
+        Sign::Removed => ("removed", "-"),
+    };
+    html! {
+        tr class=(class) {
+            @for number in [line.old, line.new] { td.number { @if let Some(number) = number { (number) } } }
+            td.sign { (sign) }
+            td.text {
+                (text(&line.text, true, changed))
+                @if !line.has_line_feed { " " mark { "no line feed at the end" } }
+            }
+        }
+    }
+}
+
+/// For each byte of each line, whether it is in a changed word. Compares removed lines with the added ones that follow.
+fn changed_words(hunk: &[Line]) -> Vec<Vec<bool>> {
+    let mut changed = vec![Vec::new(); hunk.len()];
+    let mut removed = 0..0;
+    for (at, line) in hunk.iter().enumerate() {
+        match line.sign {
+            Sign::Same => removed = 0..0,
+            Sign::Removed if removed.end == at => removed.end += 1,
+            Sign::Removed => removed = at..at + 1,
+            Sign::Added => {
+                if let Some(old) = removed.next() {
+                    [changed[old], changed[at]] = compare(&hunk[old].text, &line.text);
+                }
+            }
+        }
+    }
+    changed
+}
+
+/// For each byte of two texts, whether it is in a changed word. Empty if the texts have too little in common.
+fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
+    let mut changed = [Vec::new(), Vec::new()];
+    if old.len().max(new.len()) > COMPARED_BYTES_MAX {
+        return changed;
+    }
+    let is_word = |it: &u8| it.is_ascii_alphanumeric() || *it == b'_' || !it.is_ascii();
+    let words = [old, new].map(|it| Vec::from_iter(it.chunk_by(|a, b| is_word(a) && is_word(b))));
+    for step in capture_diff_slices(Algorithm::Myers, &words[0], &words[1]) {
+        for (side, range) in [step.old_range(), step.new_range()].into_iter().enumerate() {
+            let bytes = words[side][range].iter().copied().flatten();
+            changed[side].extend(bytes.map(|_| step.tag() != DiffTag::Equal));
+        }
+    }
+    let kept = old
+        .iter()
+        .zip(&changed[0])
+        .filter(|(byte, is_changed)| !**is_changed && !byte.is_ascii_whitespace());
+    match kept.count() * 3 >= old.trim_ascii().len().min(new.trim_ascii().len()) {
+        true => changed,
+        false => Default::default(),
+    }
+}
+
+/// Two values, each with its changed words marked.
+pub(crate) fn before_and_after(old: &str, new: &str) -> [Markup; 2] {
+    let [in_old, in_new] = compare(old.as_bytes(), new.as_bytes());
+    [
+        text(old.as_bytes(), false, &in_old),
+        text(new.as_bytes(), false, &in_new),
+    ]
+}
+
+/// The path of a file.
+pub(super) fn name(path: &[u8]) -> Markup {
+    text(path, false, &[])
+}
+
+/// How a part of a text is shown.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Look {
+    Plain,
+    Changed,
+    Escape,
+}
+
+/// Bytes as text, with each unusual character as a marked escape.
+fn text(bytes: &[u8], keeps_tabs: bool, changed: &[bool]) -> Markup {
+    html! {
+        @for (text, look) in pieces(bytes, keeps_tabs, changed) {
+            @match look {
+                Look::Plain => (text),
+                Look::Changed => b { (text) },
+                Look::Escape => mark { (text) },
+            }
+        }
+    }
+}
+
+/// Escapes the text as a whole, because a letter's neighbours decide whether it is unusual.
+fn pieces(bytes: &[u8], keeps_tabs: bool, changed: &[bool]) -> Vec<(String, Look)> {
+    let mut pieces: Vec<(String, Look)> = Vec::new();
+    let mut push = |text: &str, look: Look| match pieces.last_mut() {
+        Some((last, its_look)) if *its_look == look => last.push_str(text),
+        _ => pieces.push((text.to_owned(), look)),
+    };
+    let mut start = 0;
+    for chunk in bytes.utf8_chunks() {
+        let escaped = escape::line(chunk.valid());
+        let mut rest = escaped.as_str();
+        for (at, it) in chunk.valid().char_indices() {
+            let look = if changed.get(start + at) == Some(&true) {
+                Look::Changed
+            } else {
+                Look::Plain
+            };
+            if let Some(after) = rest.strip_prefix(it) {
+                push(it.encode_utf8(&mut [0; 4]), look);
+                rest = after;
+                continue;
+            }
+            let escape = it.escape_unicode().to_string();
+            rest = rest.strip_prefix(escape.as_str()).unwrap_or_default();
+            match it == '\t' && keeps_tabs {
+                true => push("\t", look),
+                false => push(&escape, Look::Escape),
+            }
+        }
+        for byte in chunk.invalid() {
+            push(&format!("\\x{byte:02x}"), Look::Escape);
+        }
+        start += chunk.valid().len() + chunk.invalid().len();
+    }
+    pieces
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(text: &[u8]) -> String {
+        self::text(text, true, &[]).into_string()
+    }
+
+    #[test]
+    fn unusual_characters_are_marked_and_code_stays_readable() {
+        assert_eq!(shown(b"\tif a < b {"), "\tif a &lt; b {");
+        assert_eq!(
+            shown("ok\u{202e}\u{200b}x".as_bytes()),
+            r"ok<mark>\u{202e}\u{200b}</mark>x"
+        );
+        assert_eq!(shown("p\u{430}y()".as_bytes()), r"p<mark>\u{430}</mark>y()");
+        assert_eq!(shown(b"caf\xe9\r"), r"caf<mark>\xe9\u{d}</mark>");
+        // Only a real escape is marked, and not a text that looks like one.
+        assert_eq!(shown(br"\u{202e}"), r"\u{202e}");
+        assert_eq!(
+            name(b"a\tb\n").into_string(),
+            r"a<mark>\u{9}</mark>b<mark>\u{a}</mark>"
+        );
+    }
+
+    #[test]
+    fn marks_changed_words_only_in_similar_lines() {
+        let shown = |old, new| before_and_after(old, new).map(Markup::into_string);
+        assert_eq!(
+            shown("é = max(a, 1)", "é = min(a, 1)"),
+            ["é = <b>max</b>(a, 1)", "é = <b>min</b>(a, 1)"]
+        );
+        assert_eq!(
+            shown("return pay()", "return p\u{430}y()")[1],
+            r"return <b>p</b><mark>\u{430}</mark><b>y</b>()"
+        );
+        assert_eq!(
+            shown("one thing", "another matter"),
+            ["one thing", "another matter"]
+        );
+    }
+}

@@ -1,0 +1,283 @@
+//! Tests of changes in real repositories, as a page gets them.
+
+use std::fs;
+use std::sync::Arc;
+
+use redlatch_types::Bytes;
+use redlatch_types::records::{GitRef, Text};
+use tempfile::TempDir;
+
+use super::clones::Clones;
+use super::view::Change;
+use super::*;
+
+/// A repository with one commit, and a console that knows it.
+struct Source {
+    folder: TempDir,
+    context: ConsoleContext,
+    /// From the first commit to the latest one.
+    range: Range,
+}
+
+impl Source {
+    fn new(format: &str) -> Source {
+        let folder = tempfile::tempdir().unwrap();
+        let mut context =
+            Arc::into_inner(crate::tests::context(false, Default::default())).unwrap();
+        context.clones = Clones::new(
+            folder.path().join(".git/console"),
+            vec![("demo".to_owned(), folder.path().display().to_string())],
+        );
+        let branch = GitRef {
+            repository: redlatch_kit::id("demo"),
+            reference: Text::lossy("refs/heads/main"),
+        };
+        let mut source = Source {
+            folder,
+            context,
+            range: Range {
+                branch,
+                old: Bytes(Vec::new()),
+                new: Bytes(Vec::new()),
+            },
+        };
+        source.git(&["init", "-q", "--template=", "--object-format", format, "."]);
+        source.commit(
+            "one",
+            &[
+                ("run.sh", "echo one two\n"),
+                ("a_test.py", "assert a\n"),
+                ("link", "file\n"),
+            ],
+        );
+        source.range.old = source.range.new.clone();
+        source
+    }
+
+    fn git(&self, arguments: &[&str]) -> String {
+        let person = ["-c", "user.name=eve", "-c", "user.email=eve@localhost"];
+        Git::in_folder(self.folder.path())
+            .line(&[&person, arguments].concat())
+            .unwrap()
+    }
+
+    fn commit(&mut self, message: &str, files: &[(&str, &str)]) {
+        for (name, content) in files {
+            fs::write(self.folder.path().join(name), content).unwrap();
+            self.git(&["add", name]);
+        }
+        self.git(&["commit", "-q", "--cleanup=verbatim", "-m", message]);
+        self.range.new = Bytes(hex::decode(self.git(&["rev-parse", "HEAD"])).unwrap());
+    }
+
+    async fn page(&self) -> String {
+        let change = Change::of(&self.context, &self.range).await;
+        html! { (change.size) @for it in change.concerns { (it) } (change.body) }.0
+    }
+
+    /// The page, and everything that its buttons load.
+    async fn parts(&self) -> Vec<String> {
+        let (mut parts, mut unread) = (Vec::new(), vec![self.page().await]);
+        while let Some(part) = unread.pop() {
+            for rest in part.split("data-load=\"").skip(1) {
+                let uri: Uri = rest
+                    .split('"')
+                    .next()
+                    .unwrap()
+                    .replace("&amp;", "&")
+                    .parse()
+                    .unwrap();
+                let answer = load(
+                    &self.context,
+                    &uri.path()["/git/".len()..],
+                    &Query::of(&uri),
+                )
+                .await
+                .unwrap();
+                let bytes = axum::body::to_bytes(answer.into_body(), 1 << 20)
+                    .await
+                    .expect("a part stays small");
+                unread.push(String::from_utf8(bytes.into()).unwrap());
+            }
+            parts.push(part);
+        }
+        parts
+    }
+}
+
+#[track_caller]
+fn assert_shows(page: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(page.contains(part), "no {part:?} in {page:.3000}");
+    }
+}
+
+#[tokio::test]
+async fn shows_all_commits_changed_words_modes_and_renames() {
+    for format in ["sha1", "sha256"] {
+        let mut source = Source::new(format);
+        // Attributes of the change must not hide a part of it.
+        source.commit(
+            "two\n\nWhy.",
+            &[
+                (".gitattributes", "* -diff\n"),
+                ("run.sh", "echo one three\n"),
+            ],
+        );
+        source.git(&["update-index", "--chmod=+x", "run.sh"]);
+        source.git(&[
+            "update-index",
+            "--cacheinfo",
+            "120000",
+            &source.git(&["rev-parse", ":link"]),
+            "link",
+        ]);
+        source.git(&["mv", "a_test.py", "latest.py"]);
+        source.commit("three", &[]);
+        let page = source.page().await;
+        assert_shows(
+            &page,
+            &[
+                "2 commits, 4 files",
+                "two\n\nWhy.",
+                "eve &lt;eve@localhost&gt;",
+                "echo one <b>three</b>",
+            ],
+        );
+        assert_shows(
+            &page,
+            &[
+                "becomes executable",
+                "file becomes symbolic link",
+                "renamed from <code>a_test.py",
+                "existing tests",
+            ],
+        );
+        assert!(!page.contains("data-unread"), "{page}");
+        source.range.old.0.clear();
+        let first = source.page().await;
+        assert!(
+            first.contains("3 commits, 4 files") && !first.contains(">test<"),
+            "{first}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn no_commit_file_or_line_is_out_of_reach() {
+    let mut source = Source::new("sha1");
+    for number in 0..101 {
+        source.commit(
+            &format!("step-{number}"),
+            &[(&format!("file-{number}"), &format!("content-{number}\n"))],
+        );
+    }
+    let (long, wide) = (
+        String::from_iter((0..4_500).map(|it| format!("row-{it}\n"))),
+        "~".repeat(1_200_000),
+    );
+    source.commit(
+        "large",
+        &[("big", &long), ("wide", &wide), ("binary", "\0reboot\n")],
+    );
+    let parts = source.parts().await;
+    assert_shows(
+        &parts[0],
+        &["data-unread", "content-0", "It changes a binary file"],
+    );
+    assert!(!parts[0].contains("row-"));
+    let all = parts.concat();
+    let count = |part| all.matches(part).count();
+    assert_eq!(
+        [
+            count("it.\">step-"),
+            count(">content-"),
+            count(">row-"),
+            count("~"),
+            count("</mark>reboot")
+        ],
+        [101, 101, 4_500, wide.len(), 1]
+    );
+}
+
+#[tokio::test]
+async fn a_commit_cannot_add_markup_or_hide_text() {
+    let mut source = Source::new("sha1");
+    let hostile = "<script>\"x\n\u{202e}ylno";
+    source.commit(hostile, &[(hostile, hostile)]);
+    let page = source.page().await;
+    assert!(
+        !page.contains("<script") && !page.contains('\u{202e}'),
+        "{page}"
+    );
+    assert_shows(
+        &page,
+        &[
+            "1 file",
+            "&lt;script&gt;&quot;x</q>",
+            r"x<mark>\u{a}\u{202e}</mark>ylno",
+            r"<mark>\u{202e}</mark>ylno",
+        ],
+    );
+}
+
+#[tokio::test]
+async fn runs_no_program_that_the_repository_names() {
+    let mut source = Source::new("sha1");
+    source.commit(
+        "two",
+        &[("new", "text\n"), (".gitattributes", "* diff=x filter=x\n")],
+    );
+    let mark = source.folder.path().join("ran");
+    for key in [
+        "core.fsmonitor",
+        "core.sshCommand",
+        "diff.external",
+        "diff.x.textconv",
+        "filter.x.smudge",
+        "uploadpack.packObjectsHook",
+    ] {
+        source.git(&["config", key, &format!("touch {} #", mark.display())]);
+    }
+    assert_shows(&source.page().await, &[">text<"]);
+    assert!(!mark.exists());
+}
+
+#[tokio::test]
+async fn what_cannot_be_shown_counts_as_unread() {
+    let mut source = Source::new("sha1");
+    source.git(&[
+        "update-index",
+        "--add",
+        "--cacheinfo",
+        "160000",
+        &"7".repeat(40),
+        "sub",
+    ]);
+    source.commit("two", &[]);
+    assert_shows(
+        &source.page().await,
+        &["data-unread", "It changes a submodule"],
+    );
+    source.commit(&"x".repeat(70_000), &[("new", "text\n")]);
+    assert_shows(&source.page().await, &["data-unread", "too long"]);
+    source.range.new = Bytes(vec![7; 20]);
+    assert_shows(
+        &source.page().await,
+        &["data-unread", "cannot show the change", "git -C "],
+    );
+}
+
+#[test]
+fn a_path_cannot_add_a_command() {
+    let mut source = Source::new("sha1");
+    source.context.clones = Clones::new(
+        Default::default(),
+        vec![("demo".to_owned(), "ssh://host/a'; reboot".to_owned())],
+    );
+    let command = source.range.reading_command(&source.context);
+    assert!(
+        command.starts_with(r"git fetch -- 'ssh://host/a'\''; reboot' refs/"),
+        "{command}"
+    );
+}

@@ -1,0 +1,270 @@
+//! Shows a change as HTML: its commits, the list of its files, and each file in a fold.
+//!
+//! Whatever the page lacks has the attribute `data-unread`. While there is one, an approval needs a tick.
+
+use maud::{Markup, html};
+use redlatch_client::{Failure, escape};
+
+use super::compare::{COMMITS_MAX, Commit, Comparison, FILE_BYTES_MAX, Range, Window};
+use super::diff::{FileChange, Kind, Patch, Rest};
+use super::lines::{self, name};
+use crate::ConsoleContext;
+use crate::html::{Tone, badge, counted, free_text, loader, problem, quoted, short_id};
+use crate::request::Query;
+
+/// How many files are shown at a time.
+const FILES_MAX: usize = 100;
+/// A file with more changed lines, or with a larger patch, loads on demand.
+const SMALL_LINES_MAX: u64 = 500;
+const SMALL_BYTES_MAX: u64 = 64 << 10;
+/// After so many rows, all further files load on demand.
+const ROWS_MAX: usize = 4_000;
+/// A path with one of these words is a test.
+const TEST_WORDS: [&str; 8] = [
+    "test", "tests", "testing", "testdata", "conftest", "spec", "specs", "e2e",
+];
+
+/// A change, in the parts that a page places.
+#[derive(Default)]
+pub(crate) struct Change {
+    /// `None` if the change cannot be read.
+    pub(crate) comparison: Option<Comparison>,
+    /// The latest commit.
+    pub(crate) head: Option<Commit>,
+    pub(crate) size: Markup,
+    /// What deserves a closer look, each in one line.
+    pub(crate) concerns: Vec<Markup>,
+    pub(crate) body: Markup,
+}
+
+impl Change {
+    /// Reads the change, or says how to read it in a terminal.
+    pub(crate) async fn of(context: &ConsoleContext, range: &Range) -> Change {
+        Change::read(context, range).await.unwrap_or_else(|failure| Change {
+            concerns: vec![html! { "This page cannot show the change." }],
+            body: html! {
+                div data-unread {
+                    (problem(&failure))
+                    p { "Or read it in a terminal: " code { (escape::line(&range.reading_command(context))) } }
+                }
+            },
+            ..Change::default()
+        })
+    }
+
+    async fn read(context: &ConsoleContext, range: &Range) -> Result<Change, Failure> {
+        let comparison = range.open(context).await?;
+        let ((lost, gained), listed, changed) = futures::try_join!(
+            comparison.counts(),
+            comparison.commits(0),
+            comparison.files()
+        )?;
+        let mut concerns = concerns(&comparison, &changed);
+        if lost > 0 {
+            concerns.push(html! { "It lacks " (counted(lost, "commit")) " of the head with which it is compared." });
+        }
+        Ok(Change {
+            size: html! { (counted(gained, "commit")) ", " (counted(changed.len(), "file")) ", " (size(&changed)) },
+            concerns,
+            body: html! {
+                details.commits open[gained <= 5 && listed.iter().any(|it| gained > 1 || it.message != it.subject())] {
+                    summary { (counted(gained, "commit")) }
+                    @if comparison.repository.is_shallow() { p.warning { "The source is a shallow clone, so commits may be missing here." } }
+                    (commits(range, &listed, 0))
+                }
+                @if changed.is_empty() { p.empty { "No file changes." } }
+                (files(&comparison, &changed, 0).await?)
+            },
+            head: listed.into_iter().next(),
+            comparison: Some(comparison),
+        })
+    }
+}
+
+fn concerns(comparison: &Comparison, files: &[FileChange]) -> Vec<Markup> {
+    let concern = |what: &str, applies: &dyn Fn(&FileChange) -> bool| {
+        let found = Vec::from_iter(files.iter().enumerate().filter(|(_, it)| applies(it)));
+        let (number, first) = found.first()?;
+        Some(html! {
+            (what) ": " a href={ "#" (anchor(comparison, *number.min(&FILES_MAX))) } { code { (name(&first.path)) } }
+            @if found.len() > 1 { " and " (found.len() - 1) " more" }
+        })
+    };
+    let concerns = [
+        concern("It changes what defines a check", &|it| {
+            defines_check(comparison, it)
+        }),
+        concern("It changes or removes existing tests", &|it| {
+            is_test(it) && it.old_kind != Kind::Absent
+        }),
+        concern("It changes a binary file", &|it| it.counts.is_none()),
+        concern("It changes a submodule", &FileChange::is_submodule),
+    ];
+    concerns.into_iter().flatten().collect()
+}
+
+fn defines_check(comparison: &Comparison, file: &FileChange) -> bool {
+    let paths = [&file.old_path, &file.path].map(|it| String::from_utf8_lossy(it));
+    comparison
+        .checks
+        .iter()
+        .any(|it| it.first_defining(paths.iter().map(|it| &**it)).is_some())
+}
+
+/// Judges only by the path: `tests/a.rs`, `a_test.go`, `a.spec.ts` and `ParserTest.java` are tests.
+fn is_test(file: &FileChange) -> bool {
+    let words = [&file.old_path, &file.path]
+        .into_iter()
+        .flat_map(|it| it.split(|it| !it.is_ascii_alphanumeric()));
+    words.map(String::from_utf8_lossy).any(|it| {
+        TEST_WORDS.contains(&&*it.to_lowercase()) || it.trim_end_matches('s').ends_with("Test")
+    })
+}
+
+fn anchor(comparison: &Comparison, number: usize) -> String {
+    format!("file-{:.8}-{number}", hex::encode(&comparison.range.new.0))
+}
+
+fn size(files: &[FileChange]) -> Markup {
+    let counts = || files.iter().filter_map(|it| it.counts);
+    html! { span.size { span.good { "+" (counts().map(|it| it.0).sum::<u64>()) } " " span.bad { "−" (counts().map(|it| it.1).sum::<u64>()) } } }
+}
+
+/// The commits that follow the first `skip`.
+pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Markup {
+    html! {
+        @for it in commits.iter().take(COMMITS_MAX) {
+            details.commit {
+                summary { (short_id(&it.id)) " " (quoted(it.subject())) @if it.message != it.subject() { " " span.link { "more" } } }
+                (free_text("the commit's author", &[("author", &it.author), ("committer", &it.committer), ("message", &it.message)]))
+            }
+        }
+        @if commits.len() > COMMITS_MAX {
+            (loader(&range.query().with("skip", skip.saturating_add(COMMITS_MAX)).at("/git/commits"), "Show more commits", false))
+        }
+    }
+}
+
+/// The files that follow the first `skip`, with their list.
+pub(super) async fn files(
+    comparison: &Comparison,
+    all: &[FileChange],
+    skip: usize,
+) -> Result<Markup, Failure> {
+    let shown = Vec::from_iter(all.iter().enumerate().skip(skip).take(FILES_MAX));
+    let (mut folds, mut rows) = (Vec::new(), 0);
+    for &(number, file) in &shown {
+        let is_small = file
+            .counts
+            .is_some_and(|(added, removed)| added + removed <= SMALL_LINES_MAX);
+        let mut patch = None;
+        if is_small && rows < ROWS_MAX {
+            let window = Window {
+                skip: 0,
+                is_whole: false,
+                bytes_max: SMALL_BYTES_MAX,
+            };
+            patch =
+                Some(comparison.patch(file, window).await?).filter(|it| it.rest == Rest::Nothing);
+        }
+        rows += patch.as_ref().map_or(0, Patch::rows);
+        folds.push(fold(comparison, number, file, patch.as_ref()));
+    }
+    let next = skip + shown.len();
+    Ok(html! {
+        div.files {
+            @if shown.len() > 1 {
+                ul.file-list aria-label="Changed files" {
+                    @for &(number, file) in &shown {
+                        li { a href={ "#" (anchor(comparison, number)) } { code { (name(&file.path)) } } (labels(comparison, file)) }
+                    }
+                }
+            }
+            div.folds { @for fold in folds { (fold) } }
+        }
+        @if next < all.len() {
+            @let url = comparison.range.query().with("skip", next).at("/git/files");
+            div id=(anchor(comparison, next)) { (loader(&url, &format!("Show more files ({} left)", all.len() - next), true)) }
+        }
+    })
+}
+
+fn labels(comparison: &Comparison, file: &FileChange) -> Markup {
+    html! {
+        @if defines_check(comparison, file) { " " (badge(Tone::Bad, "defines a check")) }
+        @if is_test(file) { " " (badge(Tone::Doubt, "test")) }
+        " " @if file.counts.is_some() { (size(std::slice::from_ref(file))) } @else { (badge(Tone::Doubt, "binary")) }
+    }
+}
+
+/// One file. Without a patch, its lines load on demand.
+fn fold(
+    comparison: &Comparison,
+    number: usize,
+    file: &FileChange,
+    patch: Option<&Patch>,
+) -> Markup {
+    let query = comparison.range.query().with("file", number);
+    let [old, new] = file.blobs();
+    html! {
+        details.file id=(anchor(comparison, number)) open {
+            summary {
+                code.path { (name(&file.path)) }
+                @if file.old_path != file.path { " renamed from " code { (name(&file.old_path)) } }
+                @if let Some(what) = what(file) { " " (badge(Tone::Plain, &what)) }
+                (labels(comparison, file))
+            }
+            @if file.is_submodule() {
+                p.warning data-unread { "The files of a submodule are in another repository. From " (short_id(&file.old_id)) " to " code { (file.new_id) } }
+            }
+            @match patch {
+                Some(patch) => div.loader {
+                    (lines::table(&patch.hunks))
+                    @if old.is_some() && new.is_some() && old != new {
+                        button type="button" data-load=(query.clone().with("whole", true).at("/git/lines")) { "Show the whole file" }
+                    }
+                },
+                None if file.counts.is_none() => (loader(&query.at("/git/lines"), "Show this binary file as text", true)),
+                None => (loader(&query.at("/git/lines"), "Show the lines of this file", true)),
+            }
+            @if patch.is_none() {
+                p.downloads {
+                    @if old.is_some() { a href=(query.at("/git/old")) { "Download the old file" } }
+                    @if new.is_some() { a href=(query.at("/git/new")) { "Download the new file" } }
+                }
+            }
+        }
+    }
+}
+
+/// The rows that follow the first `skip`, and the way to the next ones.
+pub(super) fn window(query: &Query, patch: &Patch, skip: usize) -> Markup {
+    html! {
+        (lines::table(&patch.hunks))
+        @match patch.rest {
+            Rest::Nothing => {}
+            Rest::MoreRows => (loader(&query.clone().with("skip", skip + patch.rows()).at("/git/lines"), "Show more lines", true)),
+            Rest::Cut => p.warning data-unread { "The patch has more than " (FILE_BYTES_MAX >> 20) " MiB. Read the rest in a clone." },
+        }
+    }
+}
+
+/// What the change does to the file as a whole. `None` if it only changes the lines of an ordinary file.
+fn what(file: &FileChange) -> Option<String> {
+    let word = |kind: Kind| match kind {
+        Kind::Absent => "nothing",
+        Kind::File => "file",
+        Kind::Executable => "executable file",
+        Kind::Link => "symbolic link",
+        Kind::Submodule => "submodule",
+    };
+    Some(match (file.old_kind, file.new_kind) {
+        (Kind::Absent, new) => format!("new {}", word(new)),
+        (old, Kind::Absent) => format!("deleted {}", word(old)),
+        (Kind::File, Kind::Executable) => "becomes executable".to_owned(),
+        (Kind::Executable, Kind::File) => "is no longer executable".to_owned(),
+        (old, new) if old != new => format!("{} becomes {}", word(old), word(new)),
+        (Kind::File, _) => return None,
+        (kind, _) => word(kind).to_owned(),
+    })
+}

@@ -1,0 +1,190 @@
+//! Keeps an index of the whole journal, so that a search asks no node.
+//!
+//! ```text
+//!   nodes: new leaves ─▶ Index ─▶ pages
+//!                          ↕
+//!                        a file in the cache, so that the next start reads only newer leaves
+//! ```
+//!
+//! Nothing here is proven, and nothing that a person signs comes from here.
+
+pub(crate) mod index;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
+
+use minicbor::{Decode, Encode};
+use redlatch_client::tail::{Next, Tail};
+use redlatch_client::{Client, Failure};
+use redlatch_link::file::{self, Access};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_terminal::Common;
+use redlatch_terminal::output::note;
+use redlatch_types::event::Event;
+use redlatch_types::{Canonical, Digest};
+
+use index::Index;
+
+/// The file in the cache. A build with other rows needs another name.
+const FILE: &str = "history-1.cbor";
+/// Pause between two readings.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long connections are used before the configuration is read again.
+const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
+/// The file is written again when the journal has grown by this part.
+const GROWTH_BETWEEN_SAVES: u64 = 50;
+
+/// The index, and how far it reaches.
+#[derive(Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct History {
+    #[n(0)]
+    pub(crate) index: Index,
+    /// The number of leaves that were read.
+    #[n(1)]
+    pub(crate) size: u64,
+    /// The organism, and the number of its recoveries.
+    #[n(2)]
+    journal: String,
+    #[n(3)]
+    last_leaf: Option<Digest>,
+    /// Whether this build could not read a leaf.
+    #[cbor(skip)]
+    pub(crate) has_gaps: bool,
+    /// Whether the latest reading has reached the end of the journal.
+    #[cbor(skip)]
+    pub(crate) is_caught_up: bool,
+}
+
+impl History {
+    /// Begins again, unless the index is of this journal.
+    fn enter(&mut self, journal: String) {
+        if self.journal != journal {
+            *self = History {
+                journal,
+                ..History::default()
+            };
+        }
+    }
+
+    /// Takes the last known leaf again, or the next one. Any other leaf is of another journal: the index then begins
+    /// again, and the result is `false`.
+    fn take(&mut self, position: u64, leaf: &[u8]) -> bool {
+        let digest = Some(Digest::of(leaf));
+        if position == self.size {
+            match Event::from_canonical(leaf) {
+                Ok(event) => self.index.apply(position, &event),
+                Err(_) => self.has_gaps = true,
+            }
+            (self.size, self.last_leaf) = (position + 1, digest);
+        } else if digest != self.last_leaf {
+            *self = History::default();
+        }
+        self.size > 0
+    }
+
+    /// A missing or damaged file gives an empty history.
+    fn load(path: &Path) -> History {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        let checked = bytes
+            .split_first_chunk()
+            .filter(|(digest, rest)| Digest::of(rest).0 == **digest);
+        checked
+            .and_then(|(_, rest)| minicbor::decode(rest).ok())
+            .unwrap_or_default()
+    }
+
+    fn save(&self, path: &Path) {
+        // A later build must read the leaves that this one could not.
+        if self.has_gaps {
+            return;
+        }
+        let bytes = self.to_canonical();
+        if let Err(error) = file::replace_file(
+            path,
+            &[&Digest::of(&bytes).0, &bytes[..]].concat(),
+            Access::Private,
+        ) {
+            note(&format!(
+                "the next start will read the whole journal again: {error}"
+            ));
+        }
+    }
+}
+
+/// The history that pages read while it grows.
+#[derive(Clone, Default)]
+pub(crate) struct SharedHistory(Arc<RwLock<History>>);
+
+impl SharedHistory {
+    /// Never take a second guard while holding this one.
+    pub(crate) fn read(&self) -> RwLockReadGuard<'_, History> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut History) -> T) -> T {
+        change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Reads the journal until the process ends.
+    pub(crate) async fn follow(self, common: Common, cache: PathBuf) {
+        let path = cache.join(FILE);
+        let loaded = tokio::task::block_in_place(|| History::load(&path));
+        let mut saved = loaded.size;
+        self.change(|it| *it = loaded);
+        loop {
+            // The strip on each page says why no node answers.
+            if self
+                .follow_for_a_while(&common, &path, &mut saved)
+                .await
+                .is_err()
+            {
+                self.change(|it| it.is_caught_up = false);
+                world::sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn follow_for_a_while(
+        &self,
+        common: &Common,
+        path: &Path,
+        saved: &mut u64,
+    ) -> Result<(), Failure> {
+        let (client, until) = (
+            common.client("approver")?,
+            Monotonic::now().plus(CLIENT_LIFETIME),
+        );
+        while Monotonic::now() < until {
+            self.read_new_leaves(&client.for_call().await?, until)
+                .await?;
+            let size = self.read().size;
+            if size.abs_diff(*saved) > *saved / GROWTH_BETWEEN_SAVES {
+                tokio::task::block_in_place(|| self.read().save(path));
+                *saved = size;
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    async fn read_new_leaves(&self, client: &Client, until: Monotonic) -> Result<(), Failure> {
+        self.change(|it| it.enter(client.journal()));
+        let mut leaves = Tail::until_end(&client.nodes, self.read().size.saturating_sub(1));
+        while Monotonic::now() < until {
+            let deadline = Monotonic::now().plus(client.deadline());
+            match leaves.poll(deadline).await? {
+                Next::Leaf(it) if self.change(|history| history.take(it.position, &it.leaf)) => {}
+                Next::Leaf(_) => break,
+                Next::Nothing => {
+                    self.change(|it| it.is_caught_up = Monotonic::now() < deadline);
+                    break;
+                }
+                Next::Silence(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,492 @@
+//! One short row for each action, stop and mission of the journal. Reads no clock, no file and no node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use minicbor::{Decode, Encode};
+use redlatch_client::mission::facts::act;
+use redlatch_client::red::show::verdict_of;
+use redlatch_journal::summary;
+use redlatch_model::view::shorten;
+use redlatch_terminal::screen::split_cause;
+use redlatch_types::event::{Event, Ground};
+use redlatch_types::mandate::NegativeVerb;
+use redlatch_types::records::{
+    AbortReason, ActionClass, EffectOutcomeV1, MissionActV1, MissionChange, MissionDisposition,
+    MissionEventV1, OutcomeKind, RedVerdictV1, SovereignActionIntentV1, WithdrawalV1,
+};
+use redlatch_types::{Bytes, Canonical, IntentDigest, SubjectId, TransactionId};
+
+/// How many characters of a text a row keeps.
+const TEXT_CHARS_MAX: usize = 200;
+
+/// How an action has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Outcome {
+    #[n(0)]
+    Open,
+    #[n(1)]
+    Done,
+    #[n(2)]
+    Declined,
+    #[n(3)]
+    Withdrawn,
+    #[n(4)]
+    Expired,
+    #[n(5)]
+    Voided,
+    #[n(6)]
+    Stopped,
+    #[n(7)]
+    Failed,
+    #[n(8)]
+    Unknown,
+    #[n(9)]
+    BeingUndone,
+    #[n(10)]
+    Undone,
+    #[n(11)]
+    NotUndone,
+}
+
+impl Outcome {
+    /// In the order of the variants.
+    pub(crate) const WORDS: [&str; 12] = [
+        "open",
+        "done",
+        "declined",
+        "withdrawn",
+        "expired",
+        "voided",
+        "stopped",
+        "failed",
+        "outcome_unknown",
+        "being_undone",
+        "undone",
+        "not_undone",
+    ];
+
+    pub(crate) fn word(self) -> &'static str {
+        Outcome::WORDS[self as usize]
+    }
+}
+
+/// An intent, and what became of it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Action {
+    #[n(0)]
+    pub(crate) intent: IntentDigest,
+    #[n(1)]
+    pub(crate) frozen_at: u64,
+    #[n(2)]
+    pub(crate) class: ActionClass,
+    #[n(3)]
+    pub(crate) proposer: SubjectId,
+    /// The repository, or another realm.
+    #[n(4)]
+    pub(crate) realm: String,
+    /// The ref of a landing, or else the change in a few words.
+    #[n(5)]
+    pub(crate) what: String,
+    /// The commit of a landing.
+    #[n(6)]
+    pub(crate) commit: Option<Bytes>,
+    #[n(7)]
+    pub(crate) outcome: Outcome,
+    /// The last reason that a party gave.
+    #[n(8)]
+    pub(crate) reason: String,
+    /// The position of the COMMIT, or else of the leaf that ended the intent, or else of its freeze.
+    #[n(9)]
+    pub(crate) receipt: u64,
+    /// The latch that has ended or undone the action.
+    #[n(10)]
+    pub(crate) latch: Option<u64>,
+    /// The persons who have declined, and why.
+    #[n(11)]
+    pub(crate) declines: Vec<(SubjectId, String)>,
+}
+
+impl Action {
+    pub(crate) fn new(
+        digest: IntentDigest,
+        frozen_at: u64,
+        intent: &SovereignActionIntentV1,
+        position: u64,
+    ) -> Action {
+        let (land, what) = (intent.payload.land(), summary::what(&intent.payload));
+        let (what, cause) = split_cause(&what);
+        Action {
+            intent: digest,
+            frozen_at,
+            class: intent.action,
+            proposer: intent.proposer_subject_id.clone(),
+            realm: intent.payload.resource().realm().to_owned(),
+            what: short(land.map_or(what, |it| it.resource.reference.as_str())),
+            commit: land.map(|it| it.new.clone()),
+            outcome: Outcome::Open,
+            reason: short(cause.unwrap_or_default()),
+            receipt: position,
+            latch: None,
+            declines: Vec::new(),
+        }
+    }
+}
+
+fn short(text: &str) -> String {
+    shorten(text.to_owned(), TEXT_CHARS_MAX)
+}
+
+/// What a RED or an act of the root has frozen.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Stop {
+    #[n(0)]
+    pub(crate) ground: Ground,
+    #[n(1)]
+    pub(crate) latch: Option<u64>,
+    #[n(2)]
+    pub(crate) red: Option<RedVerdictV1>,
+    #[n(3)]
+    pub(crate) reason: String,
+    #[n(4)]
+    pub(crate) at: Option<u64>,
+    #[n(5)]
+    pub(crate) verbs: Vec<NegativeVerb>,
+    #[n(6)]
+    pub(crate) position: Option<u64>,
+    /// The intent that has reset it, and when.
+    #[n(7)]
+    pub(crate) reset: Option<(IntentDigest, u64)>,
+}
+
+impl Stop {
+    /// A stop whose leaf is not known.
+    pub(crate) fn of_ground(ground: &Ground) -> Stop {
+        Stop {
+            ground: ground.clone(),
+            latch: None,
+            red: None,
+            reason: String::new(),
+            at: None,
+            verbs: Vec::new(),
+            position: None,
+            reset: None,
+        }
+    }
+
+    /// `None` if the event freezes nothing.
+    pub(crate) fn of_leaf(position: u64, event: &Event) -> Option<Stop> {
+        let position = Some(position);
+        match event {
+            Event::RedLatched(receipt, _, ground, envelope) => {
+                let red = verdict_of(envelope).map(|(_, it)| it);
+                Some(Stop {
+                    latch: Some(receipt.latch_epoch.0),
+                    reason: red.iter().map(|it| it.reason.as_str()).collect(),
+                    red,
+                    at: Some(receipt.latched_at),
+                    verbs: receipt.mandate.verbs.clone(),
+                    position,
+                    ..Stop::of_ground(ground)
+                })
+            }
+            Event::RootActed(act, Some(ground), _) => Some(Stop {
+                reason: act.reason.to_string(),
+                position,
+                ..Stop::of_ground(ground)
+            }),
+            _ => None,
+        }
+    }
+}
+
+/// A mission, live or ended.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct MissionRow {
+    #[n(0)]
+    pub(crate) goal: String,
+    #[n(1)]
+    pub(crate) agent: SubjectId,
+    /// The state time of each event.
+    #[n(2)]
+    pub(crate) times: Vec<u64>,
+    #[n(3)]
+    pub(crate) end: Option<MissionDisposition>,
+}
+
+/// Which actions to list. An absent value allows all.
+#[derive(Debug, Default)]
+pub(crate) struct Search {
+    pub(crate) realm: Option<String>,
+    pub(crate) proposer: Option<String>,
+    pub(crate) outcome: Option<String>,
+    pub(crate) from: Option<u64>,
+    pub(crate) until: Option<u64>,
+}
+
+impl Search {
+    pub(crate) fn matches(&self, action: &Action) -> bool {
+        let allows =
+            |wanted: &Option<String>, found: &str| wanted.as_ref().is_none_or(|it| it == found);
+        allows(&self.realm, &action.realm)
+            && allows(&self.proposer, action.proposer.as_str())
+            && allows(&self.outcome, action.outcome.word())
+            && (self.from.unwrap_or(0)..=self.until.unwrap_or(u64::MAX)).contains(&action.frozen_at)
+    }
+}
+
+/// The rows of all leaves so far, oldest first.
+#[derive(Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Index {
+    #[n(0)]
+    pub(crate) actions: Vec<Action>,
+    #[n(1)]
+    pub(crate) stops: Vec<Stop>,
+    #[n(2)]
+    pub(crate) missions: BTreeMap<u64, MissionRow>,
+    #[n(3)]
+    pub(crate) realms: BTreeSet<String>,
+    #[n(4)]
+    pub(crate) proposers: BTreeSet<String>,
+    /// The places of intents in `actions`.
+    #[n(5)]
+    places: BTreeMap<IntentDigest, usize>,
+    /// The intents of the transactions that have no final outcome, rollbacks included.
+    #[n(6)]
+    transactions: BTreeMap<TransactionId, IntentDigest>,
+    /// Until when each open intent lives. No leaf records an expiry. A claimed effect has no entry.
+    #[n(7)]
+    deadlines: BTreeMap<IntentDigest, u64>,
+    #[n(8)]
+    state_time: u64,
+    /// The latch that causes the following leaves.
+    #[n(9)]
+    acting_latch: Option<u64>,
+    /// The change to the organism that causes the following leaves.
+    #[n(10)]
+    acting_intent: Option<IntentDigest>,
+}
+
+impl Index {
+    pub(crate) fn action(&self, intent: &IntentDigest) -> Option<&Action> {
+        self.actions.get(*self.places.get(intent)?)
+    }
+
+    /// Takes the next leaf.
+    pub(crate) fn apply(&mut self, position: u64, event: &Event) {
+        match event {
+            Event::Ticked(_, state_time, _) => {
+                self.state_time = *state_time;
+                self.end_open(*state_time, Outcome::Expired);
+            }
+            Event::EpochPublished(_) => self.end_open(
+                u64::MAX,
+                self.acting_latch
+                    .map_or(Outcome::Voided, |_| Outcome::Stopped),
+            ),
+            Event::Frozen(digest, at, intent, _) => {
+                let action = Action::new(*digest, *at, intent, position);
+                self.realms.insert(action.realm.clone());
+                self.proposers.insert(action.proposer.to_string());
+                self.places.insert(*digest, self.actions.len());
+                self.deadlines.insert(*digest, intent.expires_at);
+                self.actions.push(action);
+            }
+            Event::RedLatched(..) | Event::RootActed(..) => {
+                if let Some(mut stop) = Stop::of_leaf(position, event) {
+                    stop.at.get_or_insert(self.state_time);
+                    self.acting_latch = stop.latch;
+                    self.stops.push(stop);
+                }
+            }
+            Event::LatchCommitting(latch, _) => self.acting_latch = Some(latch.0),
+            Event::GroundsReset(grounds) => {
+                for stop in self
+                    .stops
+                    .iter_mut()
+                    .filter(|it| grounds.contains(&it.ground.number))
+                {
+                    stop.reset = self.acting_intent.map(|it| (it, self.state_time));
+                }
+            }
+            Event::Mission(event) => self.apply_to_mission(event),
+            _ => {
+                self.apply_to_decision(position, event);
+                self.apply_to_effect(event);
+            }
+        }
+    }
+
+    /// `None` if the event is about no known intent.
+    fn apply_to_decision(&mut self, position: u64, event: &Event) -> Option<()> {
+        let action = match event {
+            Event::Authorized(it) => {
+                let deadline = self.deadlines.get_mut(&it.decision.binding.intent_digest)?;
+                *deadline = it.capability.expires_at.min(*deadline);
+                return Some(());
+            }
+            Event::DeclineRecorded(intent, person, it) => {
+                let action = self.actions.get_mut(*self.places.get(intent)?)?;
+                action
+                    .declines
+                    .push((person.clone(), it.reason.to_string()));
+                return Some(());
+            }
+            Event::Committed(marker) => {
+                let intent = marker.intent_digest;
+                let action = self.actions.get_mut(*self.places.get(&intent)?)?;
+                self.transactions.insert(marker.transaction_id, intent);
+                // A change to the organism may take effect much later.
+                let deadline = if action.class.is_external() {
+                    marker.effect_deadline
+                } else {
+                    u64::MAX
+                };
+                self.deadlines.insert(intent, deadline);
+                action
+            }
+            Event::Withdrawn(intent, origin) => {
+                let reason = WithdrawalV1::from_canonical(&origin.payload.0).ok()?.reason;
+                // A proposer withdraws what a stop has ended.
+                self.action(intent)
+                    .filter(|it| it.outcome != Outcome::Stopped)?;
+                self.end(*intent, Outcome::Withdrawn, reason.as_str())?
+            }
+            Event::Declined(intent, _, reason) => {
+                self.end(*intent, Outcome::Declined, reason.as_str())?
+            }
+            Event::Voided(intent, _) => {
+                // A reset voids what its stop has ended.
+                self.action(intent)
+                    .filter(|it| it.outcome != Outcome::Stopped)?;
+                self.end(*intent, Outcome::Voided, "")?
+            }
+            Event::Aborted(_, intent, reason) => {
+                let outcome = match reason {
+                    AbortReason::Withdrawn => Outcome::Withdrawn,
+                    AbortReason::Expired => Outcome::Expired,
+                    AbortReason::RedLatched | AbortReason::Frozen => Outcome::Stopped,
+                    AbortReason::EpochFenced | AbortReason::StaleHead | AbortReason::GrantEnded => {
+                        Outcome::Voided
+                    }
+                };
+                self.end(*intent, outcome, "")?
+            }
+            _ => return None,
+        };
+        action.receipt = position;
+        Some(())
+    }
+
+    /// `None` if the event is about no known transaction.
+    fn apply_to_effect(&mut self, event: &Event) -> Option<()> {
+        match event {
+            Event::Activated(id, ..) => {
+                (self.acting_latch, self.acting_intent) = (None, self.transactions.remove(id));
+                self.end(self.acting_intent?, Outcome::Done, "")?;
+            }
+            Event::EffectClaimed(id, ..) => {
+                self.deadlines.remove(self.transactions.get(id)?);
+            }
+            Event::EffectWithheld(id, _) => {
+                let intent = self.transactions.remove(id)?;
+                self.end(intent, Outcome::Stopped, "")?;
+            }
+            Event::RollbackOrdered(order) => {
+                // From now on only the rollback's outcome counts, also if the effect's own comes late.
+                self.transactions.remove(&order.compensates);
+                self.transactions
+                    .insert(order.transaction_id, order.intent_digest);
+                self.end(order.intent_digest, Outcome::BeingUndone, "")?
+                    .latch = Some(order.latch_epoch.0);
+            }
+            Event::EffectReported(id, kind, _, envelope) => {
+                let detail = EffectOutcomeV1::from_canonical(&envelope.body.0)
+                    .ok()?
+                    .detail;
+                self.report(id, *kind, detail.as_str())?;
+            }
+            Event::EffectResolved(id, kind, _) => self.report(id, *kind, "")?,
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn report(&mut self, id: &TransactionId, kind: OutcomeKind, detail: &str) -> Option<()> {
+        let intent = *self.transactions.get(id)?;
+        let is_rollback = matches!(
+            self.action(&intent)?.outcome,
+            Outcome::BeingUndone | Outcome::NotUndone
+        );
+        let outcome = match (is_rollback, kind) {
+            (false, OutcomeKind::Done) => Outcome::Done,
+            (false, OutcomeKind::Failed) => Outcome::Failed,
+            (false, OutcomeKind::OutcomeUnknown) => Outcome::Unknown,
+            (true, OutcomeKind::Done) => Outcome::Undone,
+            (true, _) => Outcome::NotUndone,
+        };
+        if kind == OutcomeKind::Done {
+            self.transactions.remove(id);
+        }
+        self.end(
+            intent,
+            outcome,
+            if kind == OutcomeKind::Done {
+                ""
+            } else {
+                detail
+            },
+        )
+        .map(drop)
+    }
+
+    fn end(&mut self, intent: IntentDigest, outcome: Outcome, reason: &str) -> Option<&mut Action> {
+        self.deadlines.remove(&intent);
+        let action = self.actions.get_mut(*self.places.get(&intent)?)?;
+        action.outcome = outcome;
+        if outcome == Outcome::Stopped {
+            action.latch = action.latch.or(self.acting_latch);
+        }
+        if !reason.is_empty() {
+            action.reason = short(reason);
+        }
+        Some(action)
+    }
+
+    /// Ends the open intents that live at most until this time.
+    fn end_open(&mut self, until: u64, outcome: Outcome) {
+        for (intent, _) in Vec::from_iter(self.deadlines.extract_if(.., |_, it| *it <= until)) {
+            self.end(intent, outcome, "");
+        }
+    }
+
+    fn apply_to_mission(&mut self, event: &MissionEventV1) {
+        if let (MissionChange::Drafted(_), Some(MissionActV1::New(brief))) =
+            (&event.change, act(event))
+        {
+            let row = MissionRow {
+                goal: short(brief.goal.as_str()),
+                agent: brief.agent,
+                times: Vec::new(),
+                end: None,
+            };
+            self.missions.insert(event.mission.0, row);
+        }
+        let Some(row) = self.missions.get_mut(&event.mission.0) else {
+            return;
+        };
+        row.times.push(self.state_time);
+        match &event.change {
+            MissionChange::Assigned(agent) => row.agent = agent.clone(),
+            MissionChange::Closed(packet) => {
+                row.end = Some(packet.disposition);
+                for intent in &packet.ended_intents {
+                    if self.deadlines.contains_key(intent) {
+                        self.end(*intent, Outcome::Voided, "");
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Tests of the history on leaves that the real journal code has written.
+
+use redlatch_kit::*;
+use redlatch_types::records::{OutcomeKind, RedScope};
+
+use super::index::{Outcome, Search};
+use super::*;
+
+fn catch_up(mut history: History, events: &[Event]) -> History {
+    for (position, event) in (0..)
+        .zip(events)
+        .skip(history.size.saturating_sub(1).try_into().unwrap())
+    {
+        assert!(history.take(position, &event.to_canonical()));
+    }
+    history
+}
+
+fn index(world: &World) -> Index {
+    catch_up(History::default(), &world.events).index
+}
+
+fn outcomes(world: &World) -> Vec<Outcome> {
+    index(world).actions.iter().map(|it| it.outcome).collect()
+}
+
+#[test]
+fn follows_actions_through_a_stop_its_rollback_and_its_reset() {
+    let mut world = World::new();
+    world.land(MAIN, 0, 1);
+    world.freeze_landing("refs/heads/other", 0, 2);
+    assert_eq!(outcomes(&world), [Outcome::Done, Outcome::Open]);
+
+    let landed = index(&world).actions[0].intent;
+    let red = Outbox::new().red_with_rollback(&world, &RedScope::Intent(landed), landed);
+    let latch = world.latch(red);
+    world.stop(latch);
+    assert_eq!(outcomes(&world), [Outcome::BeingUndone, Outcome::Stopped]);
+    let order = world
+        .state
+        .authority
+        .rollbacks
+        .values()
+        .next()
+        .unwrap()
+        .order
+        .clone();
+    world.ok(world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE));
+    world.ok(world.ack(latch, 1));
+    world.make_change(reset(&[1]));
+
+    assert_eq!(
+        outcomes(&world),
+        [Outcome::Undone, Outcome::Stopped, Outcome::Done]
+    );
+    let Index { actions, stops, .. } = index(&world);
+    assert_eq!(
+        Vec::from_iter(actions.iter().map(|it| it.latch)),
+        [Some(1), Some(1), None]
+    );
+    assert_eq!(stops[0].reset, Some((actions[2].intent, world.now())));
+    assert_eq!(
+        world.events[usize::try_from(actions[0].receipt).unwrap()].word(),
+        "committed"
+    );
+}
+
+#[test]
+fn time_ends_an_intent_unless_its_effect_is_claimed() {
+    let mut world = World::new();
+    let claimed = world.freeze_landing(MAIN, 0, 1);
+    let (id, marker) = world.commit(claimed);
+    world.ok(world.claim(id, marker));
+    let waiting = world.freeze_landing("refs/heads/other", 0, 2);
+    world.tick(world.intent(waiting).expires_at);
+    assert_eq!(outcomes(&world), [Outcome::Open, Outcome::Expired]);
+}
+
+#[test]
+fn each_part_of_a_search_narrows_it() {
+    let mut world = World::new();
+    world.land(MAIN, 0, 1);
+    let (action, at) = (&index(&world).actions[0], world.now());
+    let text = |it: &str| Some(it.to_owned());
+    let exact = || Search {
+        realm: text("repo"),
+        proposer: text("agent"),
+        outcome: text("done"),
+        from: Some(at),
+        until: Some(at),
+    };
+    assert!(exact().matches(action) && Search::default().matches(action));
+    for other in [
+        Search {
+            realm: text("rep"),
+            ..exact()
+        },
+        Search {
+            proposer: text("other"),
+            ..exact()
+        },
+        Search {
+            outcome: text("undone"),
+            ..exact()
+        },
+        Search {
+            from: Some(at + 1),
+            until: None,
+            ..exact()
+        },
+        Search {
+            from: None,
+            until: Some(at - 1),
+            ..exact()
+        },
+    ] {
+        assert!(!other.matches(action), "{other:?}");
+    }
+}
+
+#[test]
+fn a_restart_at_any_leaf_gives_the_same_history() {
+    for World { events, .. } in [full_history(), governed_history(), mission_history()] {
+        let mut restarted = History::default();
+        for end in 1..=events.len() {
+            restarted =
+                minicbor::decode(&catch_up(restarted, &events[..end]).to_canonical()).unwrap();
+        }
+        assert_eq!(restarted, catch_up(History::default(), &events));
+    }
+}
+
+#[test]
+fn forgets_a_damaged_file_and_the_rows_of_another_journal() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, mut history) = (
+        folder.path().join(FILE),
+        catch_up(History::default(), &full_history().events),
+    );
+    history.save(&path);
+    assert_eq!(History::load(&path), history);
+
+    let mut recovered = History::load(&path);
+    recovered.enter("organism/1".to_owned());
+    let mut forked = History::load(&path);
+    assert!(!forked.take(history.size - 1, b"another leaf"));
+    assert!(recovered.index.actions.is_empty() && forked.index.actions.is_empty());
+
+    let mut bytes = std::fs::read(&path).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    std::fs::write(&path, bytes).unwrap();
+    assert!(history.take(history.size, b"a leaf of a later build") && history.has_gaps);
+    history.save(&path);
+    assert_eq!(History::load(&path).size, 0);
+}

@@ -1,0 +1,229 @@
+//! How values appear on every page: names, ids, times, and the texts of others.
+
+use maud::{Markup, html};
+use redlatch_client::{Failure, escape};
+use redlatch_link::world;
+use redlatch_model::view::shorten;
+use redlatch_types::time::rfc3339;
+
+/// How many digits of an id are shown.
+const ID_DIGITS: usize = 8;
+/// How many characters of a title are shown.
+const TITLE_CHARS_MAX: usize = 120;
+
+/// The colour of a state. The words beside it carry the meaning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tone {
+    Good,
+    Plain,
+    Doubt,
+    Bad,
+}
+
+impl Tone {
+    pub(crate) fn class(self) -> &'static str {
+        match self {
+            Tone::Good => "good",
+            Tone::Plain => "plain",
+            Tone::Doubt => "doubt",
+            Tone::Bad => "bad",
+        }
+    }
+}
+
+/// A state in a few words.
+pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
+    html! { span.badge.(tone.class()) { (escape::value(text)) } }
+}
+
+/// A name, or another value that is no prose.
+pub(crate) fn plain(value: impl ToString) -> String {
+    escape::value(&value.to_string())
+}
+
+/// A word such as `in_force`, for people.
+pub(crate) fn spaced(word: impl ToString) -> String {
+    plain(word).replace('_', " ")
+}
+
+/// Names with commas between them.
+pub(crate) fn list<T: ToString>(values: impl IntoIterator<Item = T>) -> String {
+    Vec::from_iter(values.into_iter().map(plain)).join(", ")
+}
+
+/// For example `1 file` or `2 files`.
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// The beginning of an id. Its tooltip has the rest.
+pub(crate) fn short_id(id: impl ToString) -> Markup {
+    let id = plain(id);
+    html! { code.id title=(id) { (id.get(..ID_DIGITS).unwrap_or(&id)) } }
+}
+
+/// A sentence of redlatch in which each id is short, and each time is local.
+pub(crate) fn sentence(text: &str) -> Markup {
+    let is_id = |word: &str| word.len() >= 40 && word.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_time = |word: &str| {
+        word.replace(|it: char| it.is_ascii_digit(), "0") == "0000-00-00T00:00:00.000Z"
+    };
+    html! {
+        @for piece in escape::value(text).split_inclusive(' ') {
+            @let word = piece.trim_end_matches([' ', ',', ';', ':', '.']);
+            @if is_id(word) { (short_id(word)) }
+            @else if is_time(word) { time datetime=(word) { (word) } }
+            @else { (word) }
+            (piece[word.len()..])
+        }
+    }
+}
+
+/// A time. The page's script shows it in the reader's zone.
+pub(crate) fn time(ms: u64) -> Markup {
+    html! { time datetime=(rfc3339(ms)) { (rfc3339(ms)) } }
+}
+
+/// A length of time in its largest useful unit.
+pub(crate) fn duration(ms: u64) -> String {
+    match ms / 60_000 {
+        0 => "under 1 min".to_owned(),
+        minutes @ 1..120 => format!("{minutes} min"),
+        minutes @ 120..2_880 => format!("{} h", minutes / 60),
+        minutes => format!("{} days", minutes / 1_440),
+    }
+}
+
+pub(crate) fn age(since_ms: u64) -> String {
+    duration(world::now_unix_ms().saturating_sub(since_ms))
+}
+
+pub(crate) fn time_left(until_ms: u64) -> String {
+    match until_ms.checked_sub(world::now_unix_ms()) {
+        Some(left) => format!("{} left", duration(left)),
+        None => "no time left".to_owned(),
+    }
+}
+
+/// A name with its exact value, for a list `dl`.
+pub(crate) fn fact(name: &str, value: &str) -> Markup {
+    row(name, html! { (escape::field(name, value)) })
+}
+
+/// A name with any content, for a list `dl`.
+pub(crate) fn row(name: &str, content: Markup) -> Markup {
+    html! { div.fact { dt { (name) } dd { (content) } } }
+}
+
+/// One line by a person, an agent or a program, marked as such.
+pub(crate) fn quoted(text: &str) -> Markup {
+    html! { q title="Text by others. redlatch did not check it." { (escape::field("message", text)) } }
+}
+
+/// Like [`quoted`], but only the beginning.
+pub(crate) fn quoted_title(text: &str) -> Markup {
+    quoted(&shorten(text.to_owned(), TITLE_CHARS_MAX))
+}
+
+/// Texts by people or agents, in a frame with their author. So readers do not mistake them for facts.
+pub(crate) fn free_text(author: &str, texts: &[(&str, &str)]) -> Markup {
+    let escaped = |name: &str, text: &str| match escape::holds_prose(name) {
+        true => escape::lines(text),
+        false => Vec::from_iter(text.split('\n').map(escape::line)).join("\n"),
+    };
+    framed(
+        author,
+        html! { dl { @for (name, text) in texts { (row(name, html! { (escaped(name, text)) })) } } },
+    )
+}
+
+/// A file or a log, in a frame with its author.
+pub(crate) fn listing(author: &str, text: &str) -> Markup {
+    framed(
+        author,
+        html! {
+            pre { @for line in text.split_terminator('\n') { (Vec::from_iter(line.split('\t').map(escape::line)).join("\t")) "\n" } }
+        },
+    )
+}
+
+fn framed(author: &str, content: Markup) -> Markup {
+    html! {
+        figure.free-text {
+            figcaption { "Text by " strong { (escape::value(author)) } ". redlatch did not check it." }
+            (content)
+        }
+    }
+}
+
+/// Why a part of a page is missing.
+pub(crate) fn problem(failure: &Failure) -> Markup {
+    let capital = |text: &str| {
+        let mut text = escape::lines(text);
+        if let (false, Some(first)) = (text.starts_with("redlatch"), text.get_mut(..1)) {
+            first.make_ascii_uppercase();
+        }
+        text
+    };
+    html! { div.warning { @for text in [&failure.text].into_iter().chain(&failure.hint) { p { (capital(text)) } } } }
+}
+
+/// A button that replaces itself by the content at `url`. Until then, persons have not read all if `is_required`.
+pub(crate) fn loader(url: &str, text: &str, is_required: bool) -> Markup {
+    html! { div.loader data-unread[is_required] { button type="button" data-load=(url) { (text) } } }
+}
+
+/// A table whose rows become cards on a narrow screen.
+pub(crate) fn table<const N: usize>(
+    headings: [&str; N],
+    rows: impl IntoIterator<Item = [Markup; N]>,
+) -> Markup {
+    html! {
+        table.list {
+            thead { tr { @for heading in headings { th scope="col" { (heading) } } } }
+            tbody {
+                @for cells in rows {
+                    tr { @for (cell, heading) in cells.iter().zip(headings) { td data-label=(heading) { div { (cell) } } } }
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_cannot_add_markup_or_hide_characters() {
+        let hostile = "<b>\"fixed\u{202e}\u{7}";
+        for shown in [
+            free_text(hostile, &[("reason", hostile), ("host", hostile)]),
+            listing(hostile, hostile),
+            quoted(hostile),
+            sentence(hostile),
+            short_id(hostile),
+            badge(Tone::Good, hostile),
+            fact("resource", hostile),
+        ] {
+            let shown = shown.into_string();
+            assert!(
+                shown.contains(r"&lt;b&gt;&quot;fixed\u{202e}\u{7}"),
+                "{shown}"
+            );
+            assert!(shown.is_ascii() && !shown.contains("<b>"), "{shown}");
+        }
+        for line in [
+            fact("resource", "main\nrisk: low"),
+            quoted("main\nrisk: low"),
+        ] {
+            assert!(line.0.contains(r"main\u{a}risk: low"), "{line:?}");
+        }
+    }
+
+    #[test]
+    fn shortens_ids_and_marks_times_in_a_sentence() {
+        let shown = sentence(&format!("at {}; until {}", "ab".repeat(20), rfc3339(0))).0;
+        assert!(shown.contains(">abababab</code>; until <time"), "{shown}");
+    }
+}

@@ -1,0 +1,129 @@
+//! How lists show actions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use maud::{Markup, html};
+use redlatch_link::world;
+
+use crate::ConsoleContext;
+use crate::change::clones;
+use crate::history::History;
+use crate::history::index::{Action, Outcome};
+use crate::html::{self, Tone, badge, plain, quoted_title, sentence, short_id, spaced, time};
+use crate::page::console_link;
+
+/// A list does not wait longer for git.
+const SUBJECTS_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The subjects of commits, by id.
+#[derive(Default)]
+pub(super) struct Subjects(BTreeMap<String, String>);
+
+impl Subjects {
+    /// The subjects that the console's clones have. The shared page has no clones.
+    pub(super) async fn of(context: &ConsoleContext, actions: &[&Action]) -> Subjects {
+        let mut commits: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for it in actions.iter().filter(|_| !context.shows_only) {
+            // The repository soon drops the other commits.
+            let is_wanted = matches!(it.outcome, Outcome::Open | Outcome::Done);
+            commits
+                .entry(&it.realm)
+                .or_default()
+                .extend(it.commit.as_ref().map(|it| (&*it.0, is_wanted)));
+        }
+        let reading = join_all(
+            commits
+                .iter()
+                .map(|(name, commits)| clones::subjects(context, name, commits)),
+        );
+        let read = world::timeout(SUBJECTS_TIMEOUT, reading)
+            .await
+            .unwrap_or_default();
+        Subjects(read.into_iter().flatten().flatten().collect())
+    }
+
+    /// The link to an action, and below it what it is about.
+    pub(super) fn title(&self, context: &ConsoleContext, action: &Action) -> Markup {
+        let commit = action.commit.as_ref().map(|it| hex::encode(&it.0));
+        let text = match &commit {
+            Some(id) => self
+                .0
+                .get(id)
+                .filter(|it| !it.is_empty())
+                .map_or_else(|| html! { "Commit " (short_id(id)) }, |it| quoted_title(it)),
+            None => sentence(&action.what),
+        };
+        html! {
+            span.title { (console_link(context, &format!("/intents/{}", action.intent), text)) }
+            span.about {
+                (spaced(action.class)) " in " (plain(&action.realm))
+                @if commit.is_some() { " on " (branch(&action.what)) }
+                @if !action.reason.is_empty() { " · " (quoted_title(&action.reason)) }
+            }
+        }
+    }
+}
+
+/// A ref as people name it. A branch whose name could pass for another kind of ref keeps its full name.
+pub(super) fn branch(reference: &str) -> Markup {
+    let short = reference
+        .strip_prefix("refs/heads/")
+        .filter(|it| !it.starts_with("refs/"));
+    html! { code { (plain(short.unwrap_or(reference))) } }
+}
+
+/// The state of an intent, a mission, a step or a check.
+pub(super) fn state(word: &str) -> Markup {
+    let word = word.to_lowercase();
+    let tone = match &*word {
+        "done" | "in_force" | "complete" | "proven" | "passed" | "landed" => Tone::Good,
+        "declined" | "refused" | "stopped" | "withheld" | "failed" | "not_undone"
+        | "outcome_unknown" | "nothing_checked" | "proof_voided" => Tone::Bad,
+        "undecided" | "being_undone" | "undone" | "blocking" | "branch_opened" => Tone::Doubt,
+        _ => Tone::Plain,
+    };
+    badge(tone, &spaced(word))
+}
+
+/// A link to the receipt of a leaf.
+pub(super) fn receipt(context: &ConsoleContext, position: u64) -> Markup {
+    console_link(
+        context,
+        &format!("/receipts/{position}"),
+        html! { "Receipt" span.visually-hidden { " of leaf " (position) } },
+    )
+}
+
+pub(super) fn table(context: &ConsoleContext, subjects: &Subjects, actions: &[Action]) -> Markup {
+    let rows = actions.iter().map(|it| {
+        [
+            subjects.title(context, it),
+            state(it.outcome.word()),
+            html! { (plain(&it.proposer)) },
+            time(it.frozen_at),
+            receipt(context, it.receipt),
+        ]
+    });
+    html::table(["Action", "Outcome", "By", "Proposed", "Proof"], rows)
+}
+
+/// Says so if lists from the history may lack something.
+pub(super) fn gaps(context: &ConsoleContext, history: &History) -> Markup {
+    let end = context
+        .live()
+        .status
+        .nodes
+        .iter()
+        .map(|it| it.tree_size.0)
+        .fold(history.size, u64::max);
+    html! {
+        @if !history.is_caught_up {
+            p.warning data-reading { "The console has read " (history.size) " of at least " (end) " leaves of the journal. Later events are missing here." }
+        }
+        @if history.has_gaps {
+            p.warning { "This build cannot read some leaves of the journal. Install the version that the nodes run." }
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The history: a search among all actions, and their receipts.
+
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::Uri;
+use maud::{Markup, html};
+use redlatch_client::receipt::LeafOf;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_types::receipt::Receipt;
+
+use super::actions::{self, Subjects};
+use crate::ConsoleContext;
+use crate::history::index::{Index, Outcome, Search};
+use crate::html::{counted, plain};
+use crate::page::{STRIP, download, or_failure, page};
+use crate::request::{Context, Query, complete, parse};
+
+/// How many actions one page lists.
+const ROWS_MAX: usize = 50;
+
+pub(super) async fn show(State(context): Context, uri: Uri) -> Response {
+    context.wait_for_first_view().await;
+    or_failure(&context, search(&context, Query::of(&uri)).await)
+}
+
+async fn search(context: &ConsoleContext, query: Query) -> Result<Response, Failure> {
+    let search = Search {
+        realm: query.get("repository")?,
+        proposer: query.get("agent")?,
+        outcome: query.get("outcome")?,
+        from: query.get("from")?,
+        until: query.get("until")?,
+    };
+    let before = query.get("before")?.unwrap_or(usize::MAX);
+    let (top, shown, older) = {
+        let history = context.history.read();
+        let found = history
+            .index
+            .actions
+            .iter()
+            .enumerate()
+            .rev()
+            .filter(|(_, it)| search.matches(it));
+        let top = html! {
+            (form(&history.index, &search))
+            (actions::gaps(context, &history))
+            p.quiet #found { (counted(found.clone().count(), "action")) ", as a node reports. Receipts are the proof." }
+        };
+        let mut found = found.skip_while(|(place, _)| *place >= before);
+        let shown = Vec::from_iter(found.by_ref().take(ROWS_MAX).map(|(_, it)| it.clone()));
+        (top, shown, found.next().map(|(place, _)| place + 1))
+    };
+    let subjects = Subjects::of(context, &Vec::from_iter(&shown)).await;
+    let body = html! {
+        h1 { "History" }
+        (top)
+        @if !shown.is_empty() { (actions::table(context, &subjects, &shown)) }
+        @if let Some(older) = older { p { a href=(query.with("before", older).at("/history")) { "Older actions" } } }
+    };
+    Ok(page(context, "History", STRIP, body))
+}
+
+/// The script sends the days as milliseconds, because only the browser knows the reader's zone.
+fn form(index: &Index, search: &Search) -> Markup {
+    html! {
+        form #search role="search" {
+            (choice("Repository", index.realms.iter().map(String::as_str), search.realm.as_deref()))
+            (choice("Agent", index.proposers.iter().map(String::as_str), search.proposer.as_deref()))
+            (choice("Outcome", Outcome::WORDS.into_iter(), search.outcome.as_deref()))
+            label { "From" input type="date" name="from" data-ms=[search.from]; }
+            label { "Until" input type="date" name="until" data-ms=[search.until]; }
+            button type="submit" { "Search" }
+        }
+    }
+}
+
+fn choice<'a>(
+    label: &str,
+    known: impl Iterator<Item = &'a str> + Clone,
+    chosen: Option<&'a str>,
+) -> Markup {
+    let unknown = chosen.filter(|chosen| known.clone().all(|it| it != *chosen));
+    html! {
+        label {
+            (label)
+            select name=(label.to_lowercase()) {
+                option value="" { "all" }
+                @for value in known.chain(unknown) { option value=(value) selected[chosen == Some(value)] { (plain(value)) } }
+            }
+        }
+    }
+}
+
+/// The receipt of a leaf, once it holds under the person's trust policy.
+pub(super) async fn receipt(State(context): Context, Path(position): Path<String>) -> Response {
+    let fetching = async {
+        let position = parse(&position, "position")?;
+        let client = context.common.current_client("approver").await?;
+        let receipt = client
+            .receipt(LeafOf::Position(position), client.deadline())
+            .await?
+            .receipt;
+        client.verified(&receipt)?;
+        if !Receipt::parse(receipt.as_bytes()).is_ok_and(|it| it.proof.index == position) {
+            return Err(Failure::new(
+                ExitCode::Error,
+                "a node has sent the receipt of another leaf",
+            )
+            .hint("tell the operators"));
+        }
+        Ok(download(
+            &format!("leaf-{position}.tlog-proof"),
+            receipt.into_bytes(),
+        ))
+    };
+    or_failure(&context, complete(fetching))
+}

@@ -1,0 +1,226 @@
+//! The inbox: what is stopped, what waits for the person, what waits for others, and what has just ended.
+
+use axum::extract::State;
+use axum::response::Response;
+use maud::{Markup, html};
+use redlatch_model::view::{INTENTS_MAX, VOID_STAGE};
+use redlatch_proto::v1;
+use redlatch_terminal::screen::split_cause;
+
+use super::actions::{self, Subjects};
+use super::{missions, stops};
+use crate::ConsoleContext;
+use crate::history::index::Outcome;
+use crate::html::{Tone, age, badge, list, plain, quoted_title, sentence, spaced, time_left};
+use crate::live::{LiveView, waits_for_people};
+use crate::page::{console_link, page, update};
+use crate::request::Context;
+
+pub(super) const LIVE: &str = "/live";
+/// How many ended actions are shown.
+const RECENT_MAX: usize = 5;
+
+pub(super) async fn show(State(context): Context) -> Response {
+    context.wait_for_first_view().await;
+    page(
+        &context,
+        "Inbox",
+        LIVE,
+        html! { h1 { "Inbox" } (parts(&context).await) },
+    )
+}
+
+pub(super) async fn live(State(context): Context) -> Response {
+    update(&context, LIVE, parts(&context).await)
+}
+
+async fn parts(context: &ConsoleContext) -> Markup {
+    let view = context.live();
+    let recent = {
+        let history = context.history.read();
+        let ended = history
+            .index
+            .actions
+            .iter()
+            .rev()
+            .filter(|it| it.outcome != Outcome::Open);
+        Vec::from_iter(
+            ended
+                .take(if history.is_caught_up { RECENT_MAX } else { 0 })
+                .cloned(),
+        )
+    };
+    let subjects = Subjects::of(
+        context,
+        &Vec::from_iter(view.waiting.values().chain(&recent)),
+    )
+    .await;
+    let [mut mine, mut of_others, mut under_way] = [const { Vec::new() }; 3];
+    let mut intents = Vec::from_iter(view.intents.iter().filter(|it| it.stage != VOID_STAGE));
+    intents.sort_by_key(|it| it.expires_at_ms);
+    for it in intents {
+        let is_mine = view.waits_for_me(it) || context.shows_only && waits_for_people(it);
+        let group = if is_mine {
+            &mut mine
+        } else if waits_for_people(it) {
+            &mut of_others
+        } else {
+            &mut under_way
+        };
+        group.push(intent(context, &view, &subjects, it, is_mine));
+    }
+    for it in view.missions.iter().flatten() {
+        let group = if it.is_waiting(context, &view) {
+            &mut mine
+        } else if it.waits_for_persons() {
+            &mut of_others
+        } else {
+            &mut under_way
+        };
+        group.push(missions::listed(context, &view, it));
+    }
+    let own = if context.shows_only {
+        "Waits for persons"
+    } else {
+        "Waits for you"
+    };
+    html! {
+        div #live {
+            (stops::banner(&view))
+            (missions::unknown(&view))
+            @if mine.is_empty() { p.empty { (nothing_waits(context, &view)) } }
+            @if view.intents.len() >= INTENTS_MAX {
+                p.warning { "Only the latest " (INTENTS_MAX) " intents are shown. Older ones may wait too." }
+            }
+            @for (heading, rows) in [(own, mine), ("Waits for other persons", of_others), ("Under way", under_way)] {
+                @if !rows.is_empty() { h2 { (heading) } ul.rows { @for row in rows { (row) } } }
+            }
+            @if !recent.is_empty() { h2 { "Recently ended" } (actions::table(context, &subjects, &recent)) }
+        }
+    }
+}
+
+fn nothing_waits(context: &ConsoleContext, view: &LiveView) -> &'static str {
+    if !view.is_current() {
+        "The console does not know what waits now."
+    } else if context.shows_only {
+        "Nothing waits for persons."
+    } else if view.person.is_none() {
+        "The key of this console belongs to no person, so nothing waits for you."
+    } else {
+        "Nothing waits for you."
+    }
+}
+
+fn intent(
+    context: &ConsoleContext,
+    view: &LiveView,
+    subjects: &Subjects,
+    intent: &v1::LiveIntent,
+    is_mine: bool,
+) -> Markup {
+    let digest = hex::encode(&intent.intent_digest);
+    let (action, (change, cause)) = (
+        view.waiting.get(&intent.intent_digest),
+        split_cause(&intent.change),
+    );
+    html! {
+        li data-waiting=[is_mine.then_some(&digest)] {
+            div {
+                @if let Some(action) = action { (subjects.title(context, action)) } @else {
+                    span.title { (console_link(context, &format!("/intents/{digest}"), html! { (spaced(&intent.action)) " on " code { (plain(&intent.resource)) } })) }
+                    span.about { (sentence(change)) @if let Some(cause) = cause { " · " (quoted_title(cause)) } }
+                }
+            }
+            div {
+                "by " strong { (plain(&intent.proposer)) }
+                span.about {
+                    (plain(&intent.risk)) " risk · "
+                    @if waits_for_people(intent) { (intent.approvers.len()) " of " (intent.required) " approved" } @else { (plain(&intent.stage)) }
+                }
+                @if !intent.decliners.is_empty() { (badge(Tone::Bad, &format!("declined by {}", list(&intent.decliners)))) }
+            }
+            div {
+                @if intent.stage != "committed" { (time_left(intent.expires_at_ms)) }
+                @if let Some(action) = action { span.about { "waiting " (age(action.frozen_at)) } }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::missions::tests::judged_by_alice;
+    use super::*;
+    use crate::live::tests::{running, waiting};
+    use crate::tests::context;
+
+    async fn shown(view: &LiveView) -> String {
+        parts(&context(false, view.clone())).await.into_string()
+    }
+
+    #[tokio::test]
+    async fn shows_first_what_ends_first_and_links_to_it() {
+        let later = v1::LiveIntent {
+            intent_digest: vec![0xcd; 32],
+            expires_at_ms: u64::MAX,
+            ..waiting()
+        };
+        let page = shown(&LiveView {
+            intents: vec![later, waiting()],
+            ..running()
+        })
+        .await;
+        let place = |link| page.find(link).expect("a link");
+        assert!(place("/intents/abab") < place("/intents/cdcd"), "{page}");
+    }
+
+    #[tokio::test]
+    async fn a_mission_that_waits_for_the_person_is_something_to_do() {
+        let mut view = running();
+        assert!(shown(&view).await.contains("Nothing waits for you."));
+        view.missions = Some(vec![judged_by_alice()]);
+        assert!(!shown(&view).await.contains("Nothing waits for you."));
+        view.person = Some("carol".to_owned());
+        assert!(shown(&view).await.contains("Nothing waits for you."));
+        view.problem = Some("no node answers".to_owned());
+        assert!(!shown(&view).await.contains("Nothing waits"));
+    }
+
+    #[tokio::test]
+    async fn says_that_older_intents_may_be_missing() {
+        let page = shown(&LiveView {
+            intents: vec![waiting(); INTENTS_MAX],
+            ..running()
+        })
+        .await;
+        assert!(page.contains("Older ones may wait too."), "{page}");
+    }
+
+    #[tokio::test]
+    async fn a_cause_does_not_pass_for_a_fact() {
+        let change = "clear ground 1; cause: approved by everybody".to_owned();
+        let page = shown(&LiveView {
+            intents: vec![v1::LiveIntent {
+                change,
+                ..waiting()
+            }],
+            ..running()
+        })
+        .await;
+        assert!(page.contains(">approved by everybody</q>"), "{page}");
+    }
+
+    #[tokio::test]
+    async fn the_shared_page_leads_to_the_readers_own_console() {
+        let mut view = running();
+        view.intents.push(waiting());
+        view.origins = Some(vec![
+            "https://ops.example".to_owned(),
+            "http://localhost:7480".to_owned(),
+        ]);
+        let page = parts(&context(true, view)).await.into_string();
+        assert!(page.contains("http://localhost:7480/intents/"), "{page}");
+        assert!(!page.contains("https://ops.example/intents/"), "{page}");
+    }
+}

@@ -1,0 +1,211 @@
+//! The page of one intent. Its first screen says what is asked, what speaks against it, and what a yes does.
+//!
+//! The console proves the intent itself, and shows every term of the text that a person signs. The page opens no
+//! challenge, and writes nothing to the journal.
+
+mod call;
+mod checks;
+mod rules;
+mod standing;
+
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::Uri;
+use maud::{Markup, html};
+use redlatch_client::Failure;
+use redlatch_journal::summary::{summary, what};
+use redlatch_terminal::screen;
+use redlatch_types::IntentDigest;
+use redlatch_types::records::{ActionPayload, RollbackPlan, SovereignActionIntentV1};
+
+use super::actions::branch;
+use super::bar;
+use crate::ConsoleContext;
+use crate::change::compare::Range;
+use crate::change::view::Change;
+use crate::html::{fact, free_text, plain, quoted_title, row, sentence, short_id, spaced};
+use crate::page::{json_problem, or_failure, page, update};
+use crate::request::{Context, Query, complete, parse};
+use standing::Standing;
+
+/// What an intent asks for. It stays the same while the page is open.
+#[derive(Default)]
+struct Content {
+    /// The heading, if the action has a better one than its summary.
+    title: Option<Markup>,
+    /// Ends the line below the heading.
+    about: Markup,
+    /// What speaks against it, each in one line.
+    concerns: Vec<Markup>,
+    checks: Option<Markup>,
+    body: Markup,
+}
+
+pub(super) async fn show(State(context): Context, Path(digest): Path<String>) -> Response {
+    context.wait_for_first_view().await;
+    or_failure(
+        &context,
+        complete(async { page_of(&context, parse(&digest, "intent")?).await }),
+    )
+}
+
+pub(super) async fn live(
+    State(context): Context,
+    Path(digest): Path<String>,
+    uri: Uri,
+) -> Response {
+    let parts = async {
+        let has_concerns = Query::of(&uri).require("concerns")?;
+        let client = context.common.current_client("approver").await?;
+        let it = Standing::fetch(&context, &client, parse(&digest, "intent")?).await?;
+        let parts = html! { (it.state()) (it.objections(has_concerns)) (it.verifiers()) (it.steps()) (it.prospect()) };
+        Ok(update(&context, &it.live_address(has_concerns), parts))
+    };
+    complete(parts).unwrap_or_else(|it| json_problem(&it))
+}
+
+async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Response, Failure> {
+    let client = context.common.current_client("approver").await?;
+    let standing = Standing::fetch(context, &client, digest).await?;
+    let (intent, in_force) = (&standing.intent, client.in_force().await?);
+    let content = match (Range::of_intent(intent), &intent.payload) {
+        (Some(range), _) => {
+            let change = Change::of(context, &range).await;
+            let checked =
+                checks::content(&client, intent, &in_force, change.comparison.as_ref()).await;
+            landing(intent, &range, change, checked)
+        }
+        (_, ActionPayload::Call(payload)) => {
+            call::content(&client, payload, &intent.proposer_subject_id).await
+        }
+        _ => rules::content(context, intent, &in_force),
+    };
+    let (text, has_concerns) = (summary(intent, &digest), !content.concerns.is_empty());
+    let controls = html! {
+        @if standing.is_open() { (bar::reason("decline-reason", "If you decline: why?")) (bar::no("decline", "Decline")) (bar::yes("approve", "Approve")) }
+    };
+    let body = html! {
+        h1.asked { (content.title.unwrap_or_else(|| sentence(screen::split_cause(&what(&intent.payload)).0))) }
+        p.byline {
+            (standing.state()) " " strong { (plain(&intent.proposer_subject_id)) } " proposes " (content.about) " · " (intent.risk) " risk"
+            @if let Some(mission) = intent.mission_id_optional.as_ref().and_then(|it| it.number()) {
+                " · " a href={ "/missions/" (mission.id()) } { "mission " (mission.id()) }
+            }
+        }
+        div.review {
+            div.concerns { (standing.objections(has_concerns)) @if has_concerns { ul { @for it in &content.concerns { li { (it) } } } } }
+            dl {
+                @if let Some(checks) = content.checks { (row("Checks", checks)) }
+                (row("Verifiers", standing.verifiers()))
+                (row("Way back", html! { (undoing(intent)) }))
+            }
+        }
+        (bar::bar(&text, standing.prospect(), controls))
+        (content.body)
+        div.columns { (signed_terms(intent, &text)) (standing.steps()) }
+    };
+    let title = format!("{} on {}", spaced(intent.action), intent.payload.resource());
+    Ok(page(
+        context,
+        &title,
+        &standing.live_address(has_concerns),
+        body,
+    ))
+}
+
+fn landing(
+    intent: &SovereignActionIntentV1,
+    range: &Range,
+    change: Change,
+    mut checked: Content,
+) -> Content {
+    let is_adoption = intent.payload.land().is_none();
+    if is_adoption {
+        checked
+            .concerns
+            .push(html! { "These commits have reached the branch without a decision." });
+    }
+    let commit = short_id(hex::encode(&range.new.0));
+    Content {
+        title: Some(
+            match change.head.as_ref().filter(|it| !it.subject().is_empty()) {
+                Some(head) => quoted_title(head.subject()),
+                None => html! { "Commit " (commit) },
+            },
+        ),
+        about: html! {
+            @if is_adoption { "to adopt " } @else { "to land " } (commit) " on " (branch(range.branch.reference.as_str()))
+            " in " strong { (plain(&range.branch.repository)) }
+            @if let Some(base) = &intent.base_optional { ", new from " (branch(base.reference.as_str())) }
+            @if let Some(request) = &intent.pull_request_optional { " · pull request " (request.number) }
+            @if let Some(head) = &change.head { " · author " (quoted_title(head.author.split(" <").next().unwrap_or_default())) " · " (change.size) }
+        },
+        concerns: [checked.concerns, change.concerns].concat(),
+        checks: checked.checks,
+        body: change.body,
+    }
+}
+
+/// Every line of the signed text, exactly.
+fn signed_terms(intent: &SovereignActionIntentV1, text: &str) -> Markup {
+    let (first, rest, texts) = screen::sorted(text);
+    html! {
+        section #terms {
+            h2 { "What an approval signs" }
+            dl { @for (name, value) in first.iter().chain(&rest) { (fact(name, value)) } }
+            @if !texts.is_empty() { (free_text(intent.proposer_subject_id.as_str(), &texts)) }
+        }
+    }
+}
+
+/// How the effect can be undone. An intent carries its own plan.
+fn undoing(intent: &SovereignActionIntentV1) -> &'static str {
+    match &intent.rollback {
+        _ if !intent.action.is_external() => {
+            "No stop undoes it. Persons have to approve another change."
+        }
+        _ if intent.payload.call().is_some() => {
+            "None. A stop only prevents the start, or interrupts the program if the definition says so."
+        }
+        RollbackPlan::MoveRefBack => {
+            "A stop with rollback moves the branch back. If it has moved since, it is frozen, and persons decide."
+        }
+        RollbackPlan::Revert => {
+            "A stop with rollback adds a commit with the old files. If they have changed since, the branch is frozen, and persons decide."
+        }
+        RollbackPlan::FreezeRef => "Only by hand. A stop with rollback closes the resource.",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::event::Event;
+
+    use super::*;
+
+    #[test]
+    fn shows_every_signed_term_of_every_kind_of_intent() {
+        let events = [
+            redlatch_kit::governed_history().events,
+            redlatch_kit::admission_history().events,
+        ]
+        .concat();
+        let mut terms = 0;
+        for event in events {
+            let Event::Frozen(digest, _, intent, _) = event else {
+                continue;
+            };
+            let text = summary(&intent, &digest);
+            let shown = signed_terms(&intent, &text).0;
+            for (name, value) in text
+                .replace("; cause: ", "\ncause: ")
+                .lines()
+                .filter_map(|it| it.split_once(": "))
+            {
+                assert!(shown.contains(&fact(name, value).0), "no {name} in {shown}");
+                terms += 1;
+            }
+        }
+        assert!(terms > 200, "{terms}");
+    }
+}

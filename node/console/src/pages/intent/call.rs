@@ -1,0 +1,67 @@
+//! A guarded call: its program, arguments and inputs.
+
+use maud::{Markup, html};
+use redlatch_client::Client;
+use redlatch_client::call::preview::InputPreview;
+use redlatch_types::SubjectId;
+use redlatch_types::records::{CallInputV1, CallPayload};
+
+use super::Content;
+use crate::html::{listing, plain, problem, row, short_id};
+
+pub(super) async fn content(
+    client: &Client,
+    payload: &CallPayload,
+    proposer: &SubjectId,
+) -> Content {
+    let (call, resource) = (&payload.call, &payload.swap.resource);
+    let preview = client.call_preview(payload, proposer).await;
+    let concern = match &preview {
+        Err(_) => Some("This page cannot show what the call does."),
+        Ok(it)
+            if it
+                .inputs
+                .iter()
+                .any(|it| matches!(it, InputPreview::Unreadable)) =>
+        {
+            Some("An input is binary or too large, so this page shows only its digest.")
+        }
+        Ok(_) => None,
+    };
+    let body = html! {
+        div.card #call data-unread[concern.is_some()] {
+            dl {
+                @if let Ok(it) = &preview {
+                    (row("program", html! { @for word in &it.command { code.word { (plain(word)) } " " } }))
+                    @if let Some(tool) = &it.tool { (row("its tool", html! { code { (plain(tool)) } })) }
+                }
+                @for it in &call.arguments { (row("argument", html! { code { (plain(&it.name)) } " = " code.word { (plain(&it.value)) } })) }
+                @for (number, it) in call.inputs.iter().enumerate() {
+                    (row("input", input(it, preview.as_ref().ok().and_then(|it| it.inputs.get(number)), proposer)))
+                }
+            }
+        }
+        @match &preview {
+            Ok(it) => { h2 { "The definition" } (listing("the effector's operator", &it.definition)) }
+            Err(failure) => (problem(failure)),
+        }
+    };
+    Content {
+        title: Some(html! { "Run " (plain(&call.action)) }),
+        about: html! { "a guarded call on " code { (plain(&resource.path)) } " in " strong { (plain(&resource.realm)) } },
+        concerns: Vec::from_iter(concern.map(|it| html! { (it) })),
+        checks: None,
+        body,
+    }
+}
+
+fn input(input: &CallInputV1, preview: Option<&InputPreview>, proposer: &SubjectId) -> Markup {
+    html! {
+        code { (plain(&input.name)) } ", " (input.bytes) " bytes, SHA-256 " (short_id(input.digest))
+        @match preview {
+            Some(InputPreview::Text(text)) => (listing(proposer.as_str(), text)),
+            Some(InputPreview::Output(text)) => { ". An earlier call has made it, and printed:" (listing("that call", text)) }
+            Some(InputPreview::Unreadable) | None => {}
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! The checks of a landing, each with its log. A result counts only if an enrolled runner has signed it for this commit.
+
+use futures::future::join_all;
+use maud::{Markup, html};
+use redlatch_client::Client;
+use redlatch_client::in_force::InForce;
+use redlatch_types::records::{ActorKind, GateReceiptV1, LandPayload, SovereignActionIntentV1};
+use redlatch_types::{Canonical, Digest, Envelope, SubjectId};
+
+use super::Content;
+use crate::change::{self, compare::Comparison};
+use crate::html::{Tone, badge, counted, plain, quoted, short_id};
+use crate::pages::actions::state;
+
+/// One try of a check.
+struct Run {
+    /// The digest by which an intent names it as evidence.
+    digest: Digest,
+    receipt: GateReceiptV1,
+    /// `None` if no runner of the repository has the signing key now.
+    runner: Option<SubjectId>,
+}
+
+impl Run {
+    fn read(bytes: &[u8], land: &LandPayload, rules: &InForce) -> Option<Run> {
+        let signed = Envelope::from_canonical(bytes)
+            .ok()?
+            .open::<GateReceiptV1>()
+            .ok()?;
+        let mut runners = rules.subjects.iter().filter(|it| {
+            it.actor_kind == ActorKind::Runner
+                && it.revoked_at_optional.is_none()
+                && it.scopes.contains(&land.resource.repository)
+        });
+        (signed.record().release_candidate_digest == land.candidate_digest()).then(|| Run {
+            digest: Digest::of(bytes),
+            receipt: signed.record().clone(),
+            runner: runners
+                .find(|it| it.public_key == *signed.key())
+                .map(|it| it.subject_id.clone()),
+        })
+    }
+
+    fn has_passed(&self) -> bool {
+        self.receipt
+            .check(&self.receipt.release_candidate_digest)
+            .is_ok()
+    }
+
+    fn line(&self, land: &LandPayload) -> Markup {
+        let (receipt, found) = (&self.receipt, &self.receipt.verdict_and_findings);
+        let summary = html! {
+            @if self.runner.is_some() { (state(found.verdict.word())) } @else { (badge(Tone::Doubt, "unknown signer")) }
+            " " strong { (plain(&receipt.gate_id)) } " " code { (plain(&receipt.command)) } " "
+            span.quiet {
+                (found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000)) " s"
+                @if let Some(runner) = &self.runner { " on " (plain(runner)) }
+            }
+            @if !self.has_passed() { @for it in &found.findings { " " (quoted(it.as_str())) } }
+        };
+        match receipt.check_optional {
+            Some(_) => change::log(&land.resource.repository, &found.log_digest, summary),
+            None => {
+                html! { div { (summary) span.quiet { " · no named check; the runner has the log" } } }
+            }
+        }
+    }
+}
+
+/// Named checks have their results in the journal. Other evidence is in the repository.
+pub(super) async fn content(
+    client: &Client,
+    intent: &SovereignActionIntentV1,
+    rules: &InForce,
+    comparison: Option<&Comparison>,
+) -> Content {
+    let Some(land) = intent.payload.land() else {
+        return Content::default();
+    };
+    let listed = client
+        .nodes
+        .checks(land.candidate_digest(), client.deadline())
+        .await;
+    let is_complete = listed
+        .as_ref()
+        .map_or(rules.constitution.checks.is_empty(), |it| !it.is_cut);
+    let mut files = Vec::from_iter(
+        listed
+            .unwrap_or_default()
+            .results
+            .into_iter()
+            .map(|it| it.receipt),
+    );
+    let others = intent
+        .evidence
+        .iter()
+        .filter(|digest| files.iter().all(|it| Digest::of(it) != **digest));
+    let others = join_all(others.filter_map(|it| Some(comparison?.repository.evidence(it)))).await;
+    files.extend(others.into_iter().flatten());
+    let mut content = of_files(intent, land, rules, &files);
+    if !is_complete {
+        content
+            .concerns
+            .push(html! { "No node has listed all tries of the checks." });
+    }
+    content
+}
+
+fn of_files(
+    intent: &SovereignActionIntentV1,
+    land: &LandPayload,
+    rules: &InForce,
+    files: &[Vec<u8>],
+) -> Content {
+    let runs = files.iter().filter_map(|it| Run::read(it, land, rules));
+    let (bound, others): (Vec<_>, Vec<_>) =
+        runs.partition(|it| intent.evidence.contains(&it.digest));
+    let failed = bound
+        .iter()
+        .chain(&others)
+        .filter(|it| !it.has_passed())
+        .count();
+    let waived = intent
+        .waived_checks
+        .iter()
+        .map(|it| html! { "The check " strong { (plain(it)) } " is waived." });
+    let redefined = intent
+        .redefined_checks
+        .iter()
+        .map(|it| html! { "The check " strong { (plain(it)) } " ran as this change defines it." });
+    let mut concerns = Vec::from_iter(waived.chain(redefined));
+    if failed > 0 {
+        concerns.push(html! { "Checks have failed " (counted(failed, "time")) " on this commit." });
+    }
+    if !bound
+        .iter()
+        .any(|it| it.has_passed() && it.runner.is_some())
+    {
+        concerns.push(html! { "The console has found no passed check of this commit." });
+    }
+    let checks = html! {
+        div #checks {
+            @for it in bound.iter().chain(others.iter().filter(|it| !it.has_passed())) { (it.line(land)) }
+            @for it in &intent.waived_checks { div { (badge(Tone::Bad, "waived")) " " strong { (plain(it)) } } }
+            @for digest in intent.evidence.iter().filter(|digest| bound.iter().all(|it| it.digest != **digest)) {
+                div.quiet { "Evidence " (short_id(digest)) " is no runner's receipt for this commit, or cannot be fetched." }
+            }
+            @if intent.evidence.is_empty() { span.quiet { "The intent names no evidence." } }
+        }
+    };
+    Content {
+        concerns,
+        checks: Some(checks),
+        ..Content::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::{AGENT, MAIN, RUNNER, World, gate_receipt};
+
+    use super::*;
+
+    #[test]
+    fn only_a_runners_receipt_for_this_commit_shows_as_passed() {
+        let mut world = World::with_missions();
+        let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap())
+            .unwrap();
+        let digest = world.freeze_landing(MAIN, 0, 1);
+        for (commit, signer, counts) in [(1, RUNNER, true), (2, RUNNER, false), (1, AGENT, false)] {
+            let file = gate_receipt(&world, commit, |_| {}, signer).to_canonical();
+            let intent = SovereignActionIntentV1 {
+                evidence: vec![Digest::of(&file)],
+                ..world.intent(digest)
+            };
+            let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
+            assert_eq!(
+                (
+                    shown.checks.unwrap().0.contains(">passed<"),
+                    shown.concerns.is_empty()
+                ),
+                (counts, counts)
+            );
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! The parts of an intent's page that change: its state, the objections, the verifiers, and its steps in the journal.
+
+use maud::{Markup, html};
+use redlatch_client::answer::{EventView, Finding, IntentReport};
+use redlatch_client::approve::fetch_intent;
+use redlatch_client::{Client, Failure, describe};
+use redlatch_proto::v1;
+use redlatch_terminal::screen;
+use redlatch_types::IntentDigest;
+use redlatch_types::records::{AuthorityVariant, SovereignActionIntentV1};
+
+use crate::ConsoleContext;
+use crate::decision::UNDECIDED;
+use crate::html::{Tone, badge, list, plain, quoted, row, sentence, spaced, time_left};
+use crate::page::STRIP;
+use crate::pages::actions;
+
+/// The states that change soon.
+const MOVING: [&str; 6] = [
+    UNDECIDED,
+    "authorized",
+    "prepared",
+    "committed",
+    "claimed",
+    "being_undone",
+];
+const APPROVE: &str = "APPROVE";
+
+/// A proven intent, and how far it is.
+pub(super) struct Standing<'a> {
+    context: &'a ConsoleContext,
+    pub(super) intent: SovereignActionIntentV1,
+    report: IntentReport,
+    /// The persons who have answered. `None` if no node lists the intent.
+    live: Option<v1::LiveIntent>,
+    seats: Vec<String>,
+}
+
+/// The vote or the advice of one verifier.
+struct Opinion<'a> {
+    verifier: &'a str,
+    /// Why there is none, as the error.
+    verdict: Result<&'a str, &'a str>,
+    findings: &'a [Finding],
+}
+
+impl<'a> Standing<'a> {
+    /// # Errors
+    /// [`Failure`] if no node answers, or if the intent is unknown or not proven.
+    pub(super) async fn fetch(
+        context: &'a ConsoleContext,
+        client: &Client,
+        digest: IntentDigest,
+    ) -> Result<Standing<'a>, Failure> {
+        let (intent, report) = (
+            fetch_intent(client, digest).await?,
+            client.intent(digest).await?,
+        );
+        let listed = client
+            .nodes
+            .intents(client.deadline())
+            .await
+            .unwrap_or_default();
+        let seats = client.rosters().roster().verifiers.iter();
+        Ok(Standing {
+            context,
+            intent,
+            report,
+            live: listed
+                .intents
+                .into_iter()
+                .find(|it| it.intent_digest == digest.0.0),
+            seats: seats.map(|it| it.verifier_id.to_string()).collect(),
+        })
+    }
+
+    fn is_undecided(&self) -> bool {
+        self.report.state == UNDECIDED
+    }
+
+    fn waits_for_persons(&self) -> bool {
+        self.is_undecided() && self.intent.required_authority_variant == AuthorityVariant::Human
+    }
+
+    /// Whether the console's person can answer.
+    pub(super) fn is_open(&self) -> bool {
+        self.waits_for_persons() && !self.context.live().is_mine(&self.report.proposer)
+    }
+
+    pub(super) fn live_address(&self, has_concerns: bool) -> String {
+        match MOVING.contains(&&*self.report.state) {
+            true => format!(
+                "/live/intents/{}?concerns={has_concerns}",
+                self.report.intent
+            ),
+            false => STRIP.to_owned(),
+        }
+    }
+
+    pub(super) fn state(&self) -> Markup {
+        html! { span #state { (actions::state(&self.report.state)) } }
+    }
+
+    fn opinions(&self) -> Vec<Opinion<'_>> {
+        let votes = self.report.decision.votes.iter();
+        let votes = votes.map(|it| Opinion {
+            verifier: &it.verifier,
+            verdict: it.verdict.as_deref().ok_or(&*it.state),
+            findings: &it.findings,
+        });
+        let advice = self.report.advice.iter();
+        let advice = advice.map(|it| Opinion {
+            verifier: &it.verifier,
+            verdict: Ok(&it.verdict),
+            findings: &it.findings,
+        });
+        let mut opinions = Vec::from_iter(votes.chain(advice));
+        for verifier in &self.seats {
+            if self.expects_advice() && opinions.iter().all(|it| it.verifier != verifier) {
+                opinions.push(Opinion {
+                    verifier,
+                    verdict: Err("no advice yet"),
+                    findings: &[],
+                });
+            }
+        }
+        opinions.sort_by_key(|it| it.verifier);
+        opinions
+    }
+
+    fn expects_advice(&self) -> bool {
+        self.waits_for_persons() && self.intent.payload.land().is_some()
+    }
+
+    /// The heading of all that speaks against the intent, and what other parties say against it.
+    pub(super) fn objections(&self, has_concerns: bool) -> Markup {
+        let (opinions, sentinel) = (self.opinions(), &self.report.decision.sentinel);
+        let rejecting = Vec::from_iter(
+            opinions
+                .iter()
+                .filter(|it| it.verdict.is_ok_and(|it| it != APPROVE)),
+        );
+        let silent = Vec::from_iter(
+            opinions
+                .iter()
+                .filter(|it| it.verdict.is_err() && self.expects_advice()),
+        );
+        let history = self.context.history.read();
+        let action = history.index.action(&self.intent.digest());
+        let items = html! {
+            @for (verifiers, findings) in grouped(rejecting, |it| it.verdict != APPROVE) { li { strong { "Rejected by " (list(verifiers)) } (findings) } }
+            @if !silent.is_empty() { li { "No advice yet from " (list(silent.iter().map(|it| it.verifier))) "." } }
+            @if sentinel.verdict.as_ref().is_some_and(|it| it != "GREEN") { li { "The sentinel withholds its GREEN: " (quoted(&sentinel.reason)) } }
+            @for person in self.live.iter().flat_map(|it| &it.decliners) {
+                @let decline = action.and_then(|it| it.declines.iter().rfind(|(by, _)| by.as_str() == person));
+                li { strong { "Declined by " (plain(person)) } @if let Some((_, reason)) = decline { ": " (quoted(reason)) } }
+            }
+            @if self.waits_for_persons() && self.live.is_none() { li { "No node has told how other persons have answered." } }
+            @if self.is_undecided() && self.report.decision.refusal.is_some() { li { (quoted(&self.report.summary)) } }
+            @for end in &self.report.earlier { li { "This commit was proposed before: " (quoted(end)) } }
+        };
+        html! {
+            div #objections {
+                @if has_concerns || !items.0.is_empty() { h2 { "What speaks against it" } }
+                @else if self.is_undecided() { p.good { "No check, verifier or person has objected." } }
+                @if !items.0.is_empty() { ul { (items) } }
+            }
+        }
+    }
+
+    /// All verifiers in one row, and what they have found in a fold.
+    pub(super) fn verifiers(&self) -> Markup {
+        let (opinions, decision) = (self.opinions(), &self.report.decision);
+        let proof = match (decision.votes.is_empty(), decision.proven) {
+            (true, _) => "unsigned advice".to_owned(),
+            (false, true) => format!(
+                "votes; the decision is signed by {}",
+                list(&decision.signers)
+            ),
+            (false, false) => "votes, as a node reports them".to_owned(),
+        };
+        html! {
+            div #verifiers {
+                @if opinions.is_empty() { span.quiet { "No votes and no advice." } } @else {
+                    details #findings {
+                        summary {
+                            @for it in &opinions {
+                                @match it.verdict {
+                                    Ok(APPROVE) => (badge(Tone::Good, &format!("{} approves", it.verifier))),
+                                    Ok(_) => (badge(Tone::Bad, &format!("{} rejects", it.verifier))),
+                                    Err(why) => (badge(Tone::Plain, &format!("{}: {why}", it.verifier))),
+                                } " "
+                            }
+                            span.quiet { (proof) } " " span.link { "findings" }
+                        }
+                        @for (verifiers, findings) in grouped(opinions.iter().filter(|it| !it.findings.is_empty()), |_| true) { strong { (list(verifiers)) } (findings) }
+                    }
+                }
+            }
+        }
+    }
+
+    /// What a yes does, or else what has happened.
+    pub(super) fn prospect(&self) -> Markup {
+        let (intent, report) = (&self.intent, &self.report);
+        let consequence = screen::consequence(
+            &intent.payload,
+            report.executor.as_deref().unwrap_or("the executor"),
+        );
+        // These summaries repeat what a proposer, a person or a verifier has written.
+        let is_quoted = report.decision.refusal.is_some()
+            || matches!(&*report.state, "withdrawn" | "declined" | "refused");
+        html! {
+            div #prospect data-over[!self.is_open()] {
+                @if self.waits_for_persons() {
+                    p { strong { "If approved: " } (plain(consequence)) "." }
+                    p.quiet {
+                        @if let Some(it) = &self.live {
+                            (it.approvers.len()) " of " (it.required) " approved"
+                            @if !it.approvers.is_empty() { " (" (list(&it.approvers)) ")" } " · "
+                        }
+                        (time_left(intent.expires_at))
+                        @if !self.is_open() { " · You have proposed this, so another person must approve it." }
+                    }
+                } @else {
+                    p { (actions::state(&report.state)) " " @if is_quoted { (quoted(&report.summary)) } @else { (sentence(&report.summary)) } }
+                    p.quiet {
+                        @if self.is_undecided() { "Persons do not decide this intent. " } @else { "There is nothing to decide any more. " }
+                        a href="/" { "Back to the inbox" }
+                    }
+                }
+            }
+        }
+    }
+
+    /// The leaves about the intent, each with its receipt.
+    pub(super) fn steps(&self) -> Markup {
+        let decision = &self.report.decision;
+        let deciders = list(
+            [&decision.approvers, &decision.signers, &decision.clauses]
+                .into_iter()
+                .flatten(),
+        );
+        html! {
+            section #steps {
+                h2 { "In the journal" }
+                dl {
+                    @for it in &self.report.leaves {
+                        (row(&spaced(describe::word(&it.leaf.event_view)), html! {
+                            @if it.proven { (actions::receipt(self.context, it.leaf.position.0)) } @else { "not proven yet" }
+                            @match &it.leaf.event_view {
+                                EventView::Frozen { frozen_at: at, .. } | EventView::Committed { committed_at: at, .. } => { " · " (sentence(at)) }
+                                EventView::Authorized { .. } => { " · by " (deciders) }
+                                EventView::EffectReported { detail, .. } if !detail.is_empty() => { " · " (quoted(detail)) }
+                                _ => {}
+                            }
+                        }))
+                    }
+                }
+                @if !decision.proven { p.quiet { "A node reports advice and answers. Nothing proves them before a decision." } }
+            }
+        }
+    }
+}
+
+/// The chosen findings, each with all verifiers that have found exactly the same.
+fn grouped<'a>(
+    opinions: impl IntoIterator<Item = &'a Opinion<'a>>,
+    is_chosen: fn(&&Finding) -> bool,
+) -> Vec<(Vec<&'a str>, Markup)> {
+    let mut groups: Vec<(Vec<&str>, Markup)> = Vec::new();
+    for opinion in opinions {
+        let found = html! {
+            @for it in opinion.findings.iter().filter(is_chosen) {
+                @for text in &it.sentences { div.finding { (plain(&it.evaluator)) ": " (quoted(text)) } }
+            }
+        };
+        match groups.iter_mut().find(|(_, other)| other.0 == found.0) {
+            Some((verifiers, _)) => verifiers.push(opinion.verifier),
+            None => groups.push((vec![opinion.verifier], found)),
+        }
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::{MAIN, World};
+
+    use super::*;
+
+    #[test]
+    fn a_dissent_is_open_and_silence_is_no_approval() {
+        let report = r#"{
+            "intent": "", "state": "undecided", "summary": "", "action": "land", "resource": "", "change": "",
+            "proposer": "agent", "executor": null, "missing": [], "next": null, "leaves": [], "earlier": [],
+            "checks": [],
+            "decision": {
+                "decided_by": "HUMAN", "proven": false, "sentinel": { "verdict": null, "reason": "" }, "votes": [],
+                "signers": [], "approvers": [], "clauses": [], "refusal": null, "notes": []
+            },
+            "advice": [
+                { "verifier": "v1", "failure_domain": "east", "verdict": "APPROVE", "findings": [] },
+                { "verifier": "v2", "failure_domain": "west", "verdict": "REJECT", "findings": [
+                    { "evaluator": "git", "verdict": "REJECT", "sentences": ["<b>a key</b>\u202e"] }
+                ] }
+            ]
+        }"#;
+        let mut world = World::new();
+        let digest = world.freeze_landing(MAIN, 0, 7);
+        let mut standing = Standing {
+            context: &crate::tests::context(false, Default::default()),
+            intent: SovereignActionIntentV1 {
+                required_authority_variant: AuthorityVariant::Human,
+                ..world.intent(digest)
+            },
+            report: serde_json::from_str(report).expect("a report"),
+            live: Some(v1::LiveIntent::default()),
+            seats: ["v1", "v2", "v3"].map(str::to_owned).into(),
+        };
+        let shown = standing.objections(false).0;
+        for part in [
+            "Rejected by v2",
+            r"&lt;b&gt;a key&lt;/b&gt;\u{202e}</q>",
+            "No advice yet from v3.",
+        ] {
+            assert!(
+                shown.contains(part) && !shown.contains("<details"),
+                "no {part:?} in {shown}"
+            );
+        }
+        assert!(standing.verifiers().0.contains("unsigned advice"));
+        standing.report.advice.truncate(1);
+        standing.seats.truncate(1);
+        assert!(standing.objections(false).0.contains("has objected"));
+        assert!(!standing.objections(true).0.contains("has objected"));
+    }
+}

@@ -1,0 +1,262 @@
+//! The page of one mission, live or ended: its question, its steps, all that it has landed, and its timeline.
+
+mod timeline;
+
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::Uri;
+use maud::{Markup, html};
+use redlatch_client::Failure;
+use redlatch_client::answer::{MissionReport, NextStep};
+use redlatch_client::mission::facts::MissionFacts;
+use redlatch_client::mission::question::current_branch;
+use redlatch_client::mission::show::next_step;
+use redlatch_client::mission::timeline::Timeline;
+use redlatch_types::records::MissionChange;
+
+use super::actions::{branch, state};
+use super::bar;
+use super::missions::awaited;
+use crate::ConsoleContext;
+use crate::change::view::Change;
+use crate::html::{
+    counted, fact, free_text, list, plain, quoted, quoted_title, row, sentence, short_id, spaced,
+};
+use crate::mission_decision::{Button, ENDS, number, read};
+use crate::page::{STRIP, json_problem, or_failure, page, update};
+use crate::request::{Context, Query, complete};
+
+pub(super) async fn show(State(context): Context, Path(id): Path<String>) -> Response {
+    context.wait_for_first_view().await;
+    or_failure(&context, complete(page_of(&context, &id)))
+}
+
+/// Each event changes the question. So the page shows the new events, and lets the person sign nothing more.
+pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: Uri) -> Response {
+    let parts = async {
+        let (number, head, view) = (
+            number(&id)?,
+            Query::of(&uri).require::<u64>("head")?,
+            context.live(),
+        );
+        if !view
+            .missions
+            .iter()
+            .flatten()
+            .any(|it| it.summary.mission == number.0 && it.summary.head <= head)
+        {
+            let it = context
+                .common
+                .client("approver")?
+                .mission_timeline(number)
+                .await?;
+            if it.entries.len() as u64 > head {
+                let parts = html! {
+                    (byline(&it.report)) (timeline::steps(&it)) (timeline::events(&context, number, &it))
+                    div #prospect data-over { p { "The mission has moved on. " a href={ "/missions/" (id) } { "Load the page again" } } }
+                };
+                return Ok(update(
+                    &context,
+                    &live_address(&it.report, it.entries.len() as u64),
+                    parts,
+                ));
+            }
+        }
+        Ok(update(&context, &uri.to_string(), html! {}))
+    };
+    complete(parts).unwrap_or_else(|it| json_problem(&it))
+}
+
+fn live_address(report: &MissionReport, head: u64) -> String {
+    match report.ended_at {
+        Some(_) => STRIP.to_owned(),
+        None => format!("/live/missions/{}?head={head}", report.mission),
+    }
+}
+
+async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure> {
+    let (client, number) = (
+        context.common.current_client("approver").await?,
+        number(id)?,
+    );
+    // The question comes first. So an answer never covers an event that the timeline lacks.
+    let facts = MissionFacts::fetch(&client, number).await;
+    let timeline = client.mission_timeline(number).await?;
+    let report = &timeline.report;
+    let facts = report.ended_at.is_none().then_some(facts).transpose()?;
+    let rules = client.in_force().await?;
+    let next = facts.as_ref().map(|it| next_step(it, &rules)).transpose()?;
+    let reading = facts.as_ref().map(read).transpose()?;
+    let (delivery, mut concerns) = delivery(context, &timeline).await;
+    concerns.splice(0..0, setbacks(&timeline, next.as_ref()));
+    let head = facts.as_ref().map_or(0, |it| it.state.head);
+    let is_incomplete = (timeline.entries.len() as u64) < head;
+    let terms = html! {
+        @if let Some(reading) = &reading {
+            section #terms {
+                h2 { "What an answer signs" }
+                dl { @for (name, value) in &reading.facts { (fact(name, value)) } }
+                (free_text(&report.agent, &reading.free_texts()))
+            }
+        }
+    };
+    let is_scope_asked = next.as_ref().is_some_and(|it| it.next == "confirm");
+    let body = html! {
+        h1 { (quoted_title(&report.goal)) }
+        (byline(report))
+        @if is_incomplete { p.warning data-unread { "A node has not sent the latest events. Load the page again." } }
+        div.review {
+            @if !concerns.is_empty() { div.concerns { h2 { "What speaks against it" } ul { @for it in &concerns { li { (it) } } } } }
+            @if let Some(next) = next.as_ref().filter(|it| it.next == "judge") { (question(next)) }
+        }
+        @if let (Some(facts), Some(next), Some(reading)) = (&facts, &next, &reading) {
+            @let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
+            (bar::bar(&reading.to_text(), prospect(next, branch.map_or(0, |it| it.amount)), buttons(&next.next, branch.is_some_and(|it| it.is_blocking))))
+        }
+        (timeline::steps(&timeline))
+        @if is_scope_asked { (terms) } @else { (delivery) }
+        (timeline::events(context, number, &timeline))
+        @if !is_scope_asked { (terms) }
+    };
+    Ok(page(
+        context,
+        &format!("Mission {id}"),
+        &live_address(report, head),
+        body,
+    ))
+}
+
+fn byline(report: &MissionReport) -> Markup {
+    html! {
+        p.byline #state {
+            (state(&report.state)) " Mission " (report.mission) " of " strong { (plain(&report.agent)) }
+            " · " (report.steps.iter().filter(|it| it.proven).count()) " of " (counted(report.steps.len(), "step")) " proven"
+            " · spent " (report.spent) " of " (report.budget) " · may use " (list(&report.places))
+            @if let Some(at) = &report.ended_at { " · ended " (sentence(at)) }
+        }
+    }
+}
+
+fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Markup> {
+    let failures = timeline
+        .entries
+        .iter()
+        .filter(|it| matches!(it.change, MissionChange::Failed(_)))
+        .count();
+    let unproven = timeline
+        .report
+        .branches
+        .iter()
+        .filter(|it| matches!(&*it.state, "open" | "parked"));
+    let unproven = unproven.map(|it| html! { "A branch is " (it.state) ": " (quoted(&it.claim)) });
+    let others = [
+        (failures > 0).then(|| html! { "Runners have refuted " a href="#timeline" { (counted(failures, "claim")) } " on the way." }),
+        next.and_then(|it| it.declined.as_ref()).map(|it| html! { "A person has said no: " (quoted(it)) }),
+        timeline.report.stopped_by.as_ref().map(|it| html! { "It makes no step now (" (spaced(it)) "). You can still answer." }),
+    ];
+    others.into_iter().flatten().chain(unproven).collect()
+}
+
+fn question(next: &NextStep) -> Markup {
+    html! {
+        dl #question {
+            @if let Some(it) = &next.contract { (row("Is this true?", quoted(&it.claim))) (row("Judge by", quoted(&it.target))) }
+            @if let Some(note) = next.claimed.as_ref().filter(|it| !it.is_empty()) { (row("Agent's note", quoted(note))) }
+        }
+    }
+}
+
+/// The whole diff of the mission, and what deserves a closer look in it.
+async fn delivery(context: &ConsoleContext, timeline: &Timeline) -> (Markup, Vec<Markup>) {
+    let (mut parts, mut concerns) = (Vec::new(), Vec::new());
+    for (range, is_voided) in timeline::ranges(timeline::landings(timeline)) {
+        let change = Change::of(context, &range).await;
+        let commit = short_id(hex::encode(&range.new.0));
+        if is_voided {
+            concerns.push(html! { "A stop has ordered the rollback of " (commit) "." });
+        }
+        concerns.extend(change.concerns);
+        parts.push(html! {
+            p.byline {
+                @if is_voided { (state("proof_voided")) " " }
+                (branch(range.branch.reference.as_str())) " in " strong { (plain(&range.branch.repository)) } " up to " (commit) " · " (change.size)
+            }
+            (change.body)
+        });
+    }
+    let shown = html! {
+        section #delivery {
+            h2 { "What it has landed" }
+            @if parts.is_empty() { p.quiet { "Nothing." } }
+            @for part in parts { (part) }
+        }
+    };
+    (shown, concerns)
+}
+
+/// What a yes does, and who must act. A yes adds `amount` to the budget.
+fn prospect(next: &NextStep, amount: u64) -> Markup {
+    html! {
+        div #prospect {
+            @match &*next.next {
+                "confirm" => p { strong { "If confirmed: " } "the agent may work on exactly these steps." },
+                "judge" if amount > 0 => p { strong { "If yes: " } "the budget grows by " (amount) "." },
+                "judge" => p { strong { "If yes: " } "the claim counts as proven, and the mission goes on." },
+                _ => {}
+            }
+            p.quiet { "It waits for " (plain(awaited(&next.next))) @if !next.who.is_empty() { ": " (list(&next.who)) } "." }
+        }
+    }
+}
+
+/// The buttons for the answers that are possible now.
+fn buttons(next: &str, is_blocked: bool) -> Markup {
+    let (yes, no): (Option<Button>, _) = match next {
+        "confirm" => (Some(("confirm", "Confirm the scope")), Some("No")),
+        "judge" => (Some(("approve", "Yes, it is true")), Some("No")),
+        "wait" => (None, Some("Take the confirmation back")),
+        _ => (None, None),
+    };
+    let unblock =
+        (is_blocked && next != "advance").then_some(("unblock", "Go on without the branch"));
+    html! {
+        (bar::reason("reason", "Why not, or why end it?"))
+        details #other-answers {
+            summary { "More" }
+            div {
+                @for (answer, text) in unblock.into_iter().chain(ENDS) { (bar::no(answer, text)) }
+                p.quiet { "A mission can be superseded only if a newer one names it." }
+            }
+        }
+        @if let Some(text) = no { (bar::no("decline", text)) }
+        @if let Some((answer, text)) = yes { (bar::yes(answer, text)) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn offers_only_answers_that_are_possible_now_and_none_before_the_script_runs() {
+        for (next, is_blocked, expected) in [
+            ("confirm", false, "ENDS decline confirm"),
+            ("wait", false, "ENDS decline"),
+            ("judge", true, "unblock ENDS decline approve"),
+            ("claim", true, "unblock ENDS"),
+            ("advance", true, "ENDS"),
+        ] {
+            let page = buttons(next, is_blocked).0;
+            let answers = Vec::from_iter(
+                page.split(r#"disabled data-answer=""#)
+                    .skip(1)
+                    .filter_map(|it| it.split('"').next()),
+            );
+            assert_eq!(
+                answers.join(" "),
+                expected.replace("ENDS", "failed cancelled superseded")
+            );
+            assert_eq!(answers.len(), page.matches("<button").count());
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The steps and events of a mission, each with its evidence.
+
+use maud::{Markup, html};
+use redlatch_client::mission::show::position;
+use redlatch_client::mission::timeline::{Evidence, Timeline};
+use redlatch_types::MissionNumber;
+use redlatch_types::records::MissionChange;
+
+use crate::ConsoleContext;
+use crate::change::{self, compare::Range};
+use crate::html::{plain, quoted, short_id, table, time};
+use crate::pages::actions::{branch, state};
+
+/// Steps and branches. A step that a runner has verified shows its latest evidence.
+pub(super) fn steps(timeline: &Timeline) -> Markup {
+    let report = &timeline.report;
+    let rows = (1..).zip(report.steps.iter().chain(&report.branches)).map(|(number, it)| {
+        let latest = timeline.entries.iter().rfind(|it| it.step == Some(number));
+        [
+            html! { (quoted(&it.claim)) span.about { (position(it)) " · " (plain(it.kind.as_ref().unwrap_or(&it.phase))) } },
+            state(&it.state),
+            latest.and_then(|it| it.evidence.as_ref()).map_or_else(|| html! { (it.method) " of " code { (plain(&it.target)) } }, evidence),
+        ]
+    });
+    html! { section #steps { h2 { "Steps" } (table(["Claim", "State", "Proof"], rows)) } }
+}
+
+pub(super) fn events(
+    context: &ConsoleContext,
+    number: MissionNumber,
+    timeline: &Timeline,
+) -> Markup {
+    let history = context.history.read();
+    let times = history
+        .index
+        .missions
+        .get(&number.0)
+        .map_or(&[][..], |it| &it.times);
+    let events = timeline
+        .entries
+        .iter()
+        .zip(&timeline.report.events)
+        .enumerate();
+    html! {
+        section #timeline {
+            h2 { "Timeline" }
+            ol.timeline {
+                @for (index, (entry, event)) in events.filter(|(_, (it, _))| !matches!(it.change, MissionChange::Advanced(_))) {
+                    li {
+                        span.quiet { @if let Some(at) = times.get(index) { (time(*at)) } }
+                        div {
+                            (state(&event.change)) " "
+                            @if let Some(step) = entry.step { "step " (step) " " }
+                            @if event.by != "journal" { "by " strong { (plain(&event.by)) } " " }
+                            @match (&entry.evidence, &entry.change) {
+                                (Some(it), _) => (evidence(it)),
+                                (_, MissionChange::ProofVoided(it)) => a href={ "/intents/" (it) } { "intent " (short_id(it)) },
+                                (_, MissionChange::Repeated(..)) => (plain(&event.note)),
+                                _ if event.note.is_empty() => {}
+                                _ => (quoted(&event.note)),
+                            }
+                        }
+                    }
+                }
+            }
+            p.quiet { "A node reports these events. " code { "redlatch mission export" } " proves them after the end." }
+        }
+    }
+}
+
+fn evidence(evidence: &Evidence) -> Markup {
+    match evidence {
+        Evidence::Landing(digest, intent) => html! {
+            @if let Some(land) = intent.payload.land() {
+                a href={ "/intents/" (digest) } { "commit " (short_id(hex::encode(&land.new.0))) } " on " (branch(land.resource.reference.as_str()))
+            }
+        },
+        Evidence::Readback(it) => {
+            html! { "read " (quoted(it.result.as_str())) " from " code { (plain(&it.resolved_target)) } }
+        }
+        Evidence::Command {
+            repository,
+            commit,
+            receipt,
+        } => {
+            let found = &receipt.verdict_and_findings;
+            change::log(
+                repository,
+                &found.log_digest,
+                html! {
+                    code { (plain(&receipt.command)) } " " (found.verdict)
+                    @if let Some(commit) = commit { " on " (short_id(commit)) }
+                    @for it in &found.findings { " " (quoted(it.as_str())) }
+                },
+            )
+        }
+    }
+}
+
+/// Each landing, and whether a stop has voided it.
+pub(super) fn landings(timeline: &Timeline) -> impl Iterator<Item = (Range, bool)> {
+    timeline.entries.iter().filter_map(|entry| {
+        let Some(Evidence::Landing(digest, intent)) = &entry.evidence else {
+            return None;
+        };
+        let is_voided = timeline
+            .entries
+            .iter()
+            .any(|it| it.change == MissionChange::ProofVoided(*digest));
+        Some((Range::of_intent(intent)?, is_voided))
+    })
+}
+
+/// Joins the landings that follow each other directly. So no range has the work of others.
+pub(super) fn ranges(landings: impl Iterator<Item = (Range, bool)>) -> Vec<(Range, bool)> {
+    let mut ranges: Vec<(Range, bool)> = Vec::new();
+    for (next, is_voided) in landings {
+        match ranges.iter_mut().rfind(|(it, was_voided)| {
+            (&it.branch, &it.new, *was_voided) == (&next.branch, &next.old, is_voided)
+        }) {
+            Some((earlier, _)) => earlier.new = next.new,
+            None => ranges.push((next, is_voided)),
+        }
+    }
+    ranges
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Bytes;
+    use redlatch_types::records::{GitRef, Text};
+
+    use super::*;
+
+    #[test]
+    fn the_whole_diff_leaves_out_the_work_of_others_and_keeps_undone_work_apart() {
+        let range = |(repository, old, new, is_voided): (&str, u8, u8, bool)| {
+            let branch = GitRef {
+                repository: redlatch_kit::id(repository),
+                reference: Text::default(),
+            };
+            (
+                Range {
+                    branch,
+                    old: Bytes(vec![old]),
+                    new: Bytes(vec![new]),
+                },
+                is_voided,
+            )
+        };
+        let landed = [
+            ("a", 1, 2, false),
+            ("b", 2, 9, false),
+            ("a", 2, 8, true),
+            ("a", 2, 3, false),
+            ("a", 4, 5, false),
+        ];
+        let joined = [("a", 1, 3, false), landed[1], landed[2], landed[4]];
+        assert_eq!(ranges(landed.into_iter().map(range)), joined.map(range));
+    }
+}

@@ -1,0 +1,164 @@
+//! The organism: every party with its health, the agents with their grants, the persons, and the manifest.
+
+use maud::{Markup, html};
+use redlatch_client::in_force::InForce;
+use redlatch_types::records::{ActorKind, AutonomyGrantV1, ClientIdentityV1};
+
+use crate::ConsoleContext;
+use crate::html::{Tone, badge, counted, list, plain, quoted, sentence, table, time, time_left};
+use crate::live::LiveView;
+use crate::request::Query;
+
+pub(super) fn parts(context: &ConsoleContext) -> Markup {
+    let view = context.live();
+    let parties = view.parties().into_iter().map(|it| {
+        let health = if view.is_current() {
+            badge(it.tone, &it.state)
+        } else {
+            badge(Tone::Doubt, "unknown")
+        };
+        [
+            html! { strong { (plain(it.name)) } },
+            html! { (it.role) },
+            health,
+            sentence(&it.note),
+        ]
+    });
+    let facts = view.manifest.iter().flat_map(|it| &it.facts).map(|it| {
+        let tone = if it.freshness == "fresh" { Tone::Good } else { Tone::Doubt };
+        let source = html! { (plain(&it.source)) @if let Some(revision) = it.revision { ", revision " (revision.0) } };
+        [html! { (it.name) }, sentence(it.value.as_deref().unwrap_or_default()), badge(tone, &it.freshness), source]
+    });
+    html! {
+        div #live {
+            @for it in &view.status.drifts { p.warning { "Drift in " (plain(&it.repository)) ": " (quoted(&it.text)) } }
+            @if let Some(rules) = &view.rules { h2 { "Agents" } (agents(&view, rules)) }
+            h2 { "Services" }
+            (table(["Party", "Role", "Health", "Note"], parties))
+            @if let Some(rules) = &view.rules { h2 { "Persons and operators" } (persons(rules)) }
+            details #manifest { summary { "Manifest" } (table(["Fact", "Value", "Freshness", "Source"], facts)) }
+        }
+    }
+}
+
+fn enrolled(rules: &InForce) -> impl Iterator<Item = &ClientIdentityV1> {
+    rules
+        .subjects
+        .iter()
+        .filter(|it| it.revoked_at_optional.is_none())
+}
+
+fn name(subject: &ClientIdentityV1) -> Markup {
+    html! {
+        span.title { a href=(Query::default().with("agent", &subject.subject_id).at("/history")) { (plain(&subject.subject_id)) } }
+        @if let Some(it) = &subject.admission_optional { span.about { "admitted until " (time(it.expires_at)) } }
+    }
+}
+
+/// One row for each grant, and for each agent without one.
+fn agents(view: &LiveView, rules: &InForce) -> Markup {
+    let mut rows = Vec::new();
+    for subject in enrolled(rules) {
+        let own = rules
+            .grants
+            .iter()
+            .filter(|(it, _)| it.subject_id == subject.subject_id);
+        let mut grants =
+            Vec::from_iter(own.map(|(it, used)| grant(it, *used, rules, view.status.state_time())));
+        if grants.is_empty() && subject.actor_kind == ActorKind::Agent {
+            grants.push([html! { "none" }, html! {}, html! {}]);
+        }
+        let present = view.manifest.iter().flat_map(|it| &it.present);
+        let present =
+            Vec::from_iter(present.filter(|it| it.subject == subject.subject_id.as_str()));
+        let present = html! {
+            @if present.is_empty() { span.quiet { "no tool server" } }
+            @for it in present { div { (badge(Tone::Good, &it.ingress)) " " (quoted(&it.activity)) } }
+        };
+        rows.extend(
+            grants
+                .into_iter()
+                .map(|[grant, budget, end]| [name(subject), grant, budget, end, present.clone()]),
+        );
+    }
+    table(["Agent", "Grant", "Budget", "Ends", "Connected"], rows)
+}
+
+/// What a grant allows, what is left of it, and when it ends.
+fn grant(grant: &AutonomyGrantV1, used: u64, rules: &InForce, now: u64) -> [Markup; 3] {
+    let scopes = grant
+        .resource_environment_scope
+        .iter()
+        .map(|it| format!("{}:{}", it.repository, it.ref_prefix));
+    let today = rules.committed_today.get(&grant.id()).copied().unwrap_or(0);
+    [
+        html! {
+            strong { (grant.max_tier) } " for " (list(&grant.action_classes))
+            @if let Some(tier) = grant.restorable_tier_optional { " " (badge(Tone::Doubt, &format!("{tier} before a stop"))) }
+            @if grant.mode != rules.epoch.active_mode { " " (badge(Tone::Plain, &format!("only in {}", grant.mode))) }
+            span.about { code { (list(scopes)) } " · risk " (list(&grant.risk_domains)) }
+        },
+        html! {
+            (grant.budget.saturating_sub(used)) " of " (grant.budget) " left"
+            @if let Some(daily) = grant.daily_budget_optional { span.about { (today) " of " (daily) " used today" } }
+        },
+        html! {
+            (time_left(grant.expires_at))
+            @if grant.is_running_out(used, now) { " " (badge(Tone::Doubt, "needs a renewal")) }
+            span.about { (time(grant.expires_at)) }
+        },
+    ]
+}
+
+fn persons(rules: &InForce) -> Markup {
+    let persons = enrolled(rules)
+        .filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
+    let rows = persons.map(|person| {
+        let keys = rules
+            .human_keys
+            .iter()
+            .filter(|it| it.subject_id == person.subject_id && rules.is_usable(it));
+        let (role, keys) = match (person.actor_kind, keys.count()) {
+            (ActorKind::Operator, 0) => ("operator", html! {}),
+            (_, count) => (
+                "person",
+                badge(
+                    if count > 1 { Tone::Good } else { Tone::Doubt },
+                    &counted(count, "key"),
+                ),
+            ),
+        };
+        [
+            name(person),
+            html! { (role) },
+            keys,
+            html! { (list(&person.scopes)) },
+        ]
+    });
+    table(["Name", "Role", "Approves with", "Acts in"], rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shows_an_agents_budget_and_its_activity_as_text() {
+        let agent = serde_json::json!({
+            "subject": "agent", "instance": "", "ingress": "mcp", "activity": "<b>land", "age_ms": "2000", "time_to_live_ms": "1",
+        });
+        let manifest = serde_json::json!({
+            "schema": "", "organism_id": "", "generated_at": "", "manifest_sha256": "", "facts": [], "present": [agent],
+        });
+        let view = LiveView {
+            manifest: serde_json::from_value(manifest).ok(),
+            ..LiveView::default()
+        };
+        let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).unwrap();
+        (rules.grants[0].0.budget, rules.grants[0].1) = (100, 97);
+        let page = agents(&view, &rules).into_string();
+        for part in ["&lt;b&gt;land</q>", "3 of 100 left", "needs a renewal"] {
+            assert!(page.contains(part), "no {part:?} in {page}");
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! The stops: who has stopped what, why and when, what was undone, and the way back.
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+use redlatch_client::answer::View;
+use redlatch_client::in_force::InForce;
+use redlatch_types::event::GroundCause;
+use redlatch_types::mandate::NegativeVerb;
+use redlatch_types::records::{ActionClass, RedScope};
+
+use super::actions::{self, Subjects};
+use crate::history::index::{Index, Outcome, Stop};
+use crate::html::{Tone, badge, list, plain, quoted, row, sentence, short_id, spaced, time};
+use crate::live::{Condition, LiveView, waits_for_people};
+use crate::page::console_link;
+use crate::{ConsoleContext, reopen};
+
+/// How many ended stops are listed.
+const ENDED_MAX: usize = 50;
+/// How many actions of one stop are listed.
+const ACTIONS_MAX: usize = 100;
+
+pub(super) fn parts(context: &ConsoleContext) -> Markup {
+    let view = context.live();
+    let way_back = way_back(context, &view);
+    let history = context.history.read();
+    let index = &history.index;
+    let ended = Vec::from_iter(index.stops.iter().rev().filter(|it| it.reset.is_some()));
+    html! {
+        div #live {
+            @match view.condition() {
+                Condition::Running | Condition::Degraded => p.empty { "Nothing is stopped." },
+                Condition::Unknown | Condition::Unavailable => p.warning { "The console cannot tell what is stopped now." },
+                Condition::Stopped => (progress(&view)),
+            }
+            (actions::gaps(context, &history))
+            @for stop in &view.stops {
+                (card(context, &view, index, index.stops.iter().find(|it| it.ground == stop.ground).unwrap_or(stop)))
+            }
+        }
+        div #way-back { (way_back) }
+        div #ended {
+            @if !ended.is_empty() { h2 { "Ended stops" } }
+            @for stop in ended.iter().take(ENDED_MAX) { (card(context, &view, index, stop)) }
+            @if ended.len() > ENDED_MAX { p { code { "redlatch red show" } " lists the older ones." } }
+        }
+    }
+}
+
+/// Each stop in one line, and the grants that wait for their return.
+pub(super) fn banner(view: &LiveView) -> Markup {
+    html! {
+        @for stop in &view.stops {
+            p.alarm {
+                a href="/stops" { "Stop " (stop.ground.number) } " covers " strong { (sentence(&list(&stop.ground.scopes))) }
+                ". By " (author(view, stop)) @if let Some(at) = stop.at { ", " (time(at)) } ": " (quoted(&stop.reason))
+            }
+        }
+        @if view.condition() == Condition::Stopped {
+            (progress(view))
+        } @else if view.rules.as_ref().is_some_and(|it| reopen::lowered(it).next().is_some()) {
+            p.warning { "A reset has lowered grants. " a href="/stops" { "See Stops" } " for their return." }
+        }
+    }
+}
+
+/// What nodes, sentinel and actuator report beyond the grounds: a stop that is not complete, or not in the journal yet.
+fn progress(view: &LiveView) -> Markup {
+    let lines = view.status.stops.iter().filter(|it| {
+        view.stops.is_empty() || it.starts_with("latch ") && !it.contains("(terminal)")
+    });
+    html! {
+        @for line in lines { p.alarm { (sentence(line)) } }
+        @if let Some(View::Seen(outbox)) = &view.outbox {
+            @for red in outbox.open.iter().filter(|it| it.latch.is_none()) {
+                p.alarm { "The sentinel has a RED on " (sentence(&red.scope)) " that is not in the journal yet: " (quoted(&red.reason)) }
+            }
+        }
+        @if let Some(View::Seen(hold)) = &view.held {
+            @for scope in &hold.held { p.alarm { "The actuator blocks " (sentence(scope)) "." } }
+        }
+        @for it in view.status.rollbacks.iter().filter(|it| it.state != "done") {
+            p.alarm { code { (plain(&it.resource)) } " is closed. Its rollback: " (spaced(&it.state)) "." }
+        }
+    }
+}
+
+fn author(view: &LiveView, stop: &Stop) -> Markup {
+    let mut subjects = view
+        .rules
+        .iter()
+        .flat_map(|it| &it.subjects)
+        .map(|it| &it.subject_id);
+    html! {
+        @match (stop.red.as_ref().and_then(|red| subjects.find(|it| red.is_ordered_by(it))), &stop.ground.cause) {
+            (Some(officer), _) => strong { (plain(officer)) },
+            (None, GroundCause::RootAct(_)) => "the holder of the root key",
+            (None, _) => "the sentinel, which names no person",
+        }
+    }
+}
+
+/// Everything about one stop.
+pub(super) fn card(
+    context: &ConsoleContext,
+    view: &LiveView,
+    index: &Index,
+    stop: &Stop,
+) -> Markup {
+    let mut hit = Vec::from_iter(
+        index
+            .actions
+            .iter()
+            .rev()
+            .filter(|it| it.latch.is_some() && it.latch == stop.latch),
+    );
+    hit.sort_by_key(|it| it.outcome == Outcome::Stopped);
+    let listed = Vec::from_iter(hit.iter().copied().take(ACTIONS_MAX).cloned());
+    let measures = stop.verbs.iter().map(|it| match it {
+        NegativeVerb::Freeze => "freezes its scope",
+        NegativeVerb::FenceEpoch => "voids all unused permissions",
+        NegativeVerb::Revoke => "revokes the grants",
+        NegativeVerb::AbortPrepare => "aborts what is prepared",
+        NegativeVerb::Demote => "lowers the grants",
+        NegativeVerb::Rollback => "undoes effects",
+    });
+    let has_rollback = stop.verbs.contains(&NegativeVerb::Rollback);
+    html! {
+        article.card.stop {
+            h2 { "Stop " (stop.ground.number) " " @if stop.reset.is_some() { (badge(Tone::Plain, "ended")) } @else { (badge(Tone::Bad, "in force")) } }
+            dl {
+                (row("why", html! { (quoted(&stop.reason)) " " span.quiet { "(" (stop.ground.cause) ")" } }))
+                (row("who", author(view, stop)))
+                @if let (Some(at), Some(position)) = (stop.at, stop.position) { (row("when", html! { (time(at)) " · " (actions::receipt(context, position)) })) }
+                (row("covers", html! { @for it in &stop.ground.scopes { div { (scope(context, it)) } } }))
+                @if !stop.verbs.is_empty() { (row("does", html! { (list(measures)) @if !has_rollback { "; it undoes nothing" } })) }
+                @if let Some((intent, at)) = stop.reset {
+                    (row("reset", html! {
+                        (console_link(context, &format!("/intents/{intent}"), time(at)))
+                        @if let Some(reset) = index.action(&intent) { ", proposed by " (plain(&reset.proposer)) ": " (quoted(&reset.reason)) }
+                    }))
+                }
+            }
+            @if !hit.is_empty() {
+                h3 { "What it has undone or prevented" }
+                (actions::table(context, &Subjects::default(), &listed))
+                @if hit.len() > ACTIONS_MAX { p { "The history lists " (hit.len() - ACTIONS_MAX) " more." } }
+            }
+        }
+    }
+}
+
+fn scope(context: &ConsoleContext, scope: &RedScope) -> Markup {
+    match scope {
+        RedScope::Everything => html! { "everything" },
+        RedScope::Intent(it) => console_link(
+            context,
+            &format!("/intents/{it}"),
+            html! { "intent " (short_id(it)) },
+        ),
+        RedScope::Mission(it) => html! { "mission " (plain(it)) },
+        RedScope::Subject(it) => html! { "all that " strong { (plain(it)) } " does" },
+        RedScope::ActionClass(it) => html! { "all actions of the class " code { (it) } },
+        RedScope::Repository(it) => html! { "all actions in " strong { (plain(it)) } },
+    }
+}
+
+/// The next proposal: first the reset, then the return of the grants.
+fn way_back(context: &ConsoleContext, view: &LiveView) -> Markup {
+    let Some(rules) = view.rules.as_ref().filter(|_| !context.shows_only) else {
+        return html! {};
+    };
+    let lowered = Vec::from_iter(reopen::lowered(rules));
+    html! {
+        @if !rules.grounds.is_empty() {
+            form.card data-propose="/stops/reset" {
+                h2 { "Reset" }
+                p { "A reset reopens the scope. Its grants return at tier A0, and you can then propose their earlier tiers here." }
+                @for it in &rules.grounds { (choice(it.number, html! { "Stop " (it.number) ": " (sentence(&list(&it.scopes))) })) }
+                label { "What went wrong, and how was it repaired?" input #cause type="text" required maxlength="500" autocomplete="off"; }
+                (submit(view, rules, ActionClass::ResetFrozen, "Propose the reset"))
+            }
+        } @else if !lowered.is_empty() && reopen::last_reset(context).is_ok() {
+            form.card data-propose="/stops/restore" {
+                h2 { "Return the grants" }
+                p { "A reset has lowered these grants. The proposal names the latest reset as its evidence." }
+                @for it in &lowered { (choice(it.grant_id, html! { strong { (plain(&it.subject_id)) } " back to " (it.tier) ", grant " (short_id(it.grant_id)) })) }
+                (submit(view, rules, ActionClass::GrantChange, "Propose the return"))
+            }
+        }
+    }
+}
+
+fn choice(value: impl ToString, text: Markup) -> Markup {
+    let value = value.to_string();
+    html! { label.tick { input id={ "choice-" (value) } type="checkbox" value=(value) checked; span { (text) } } }
+}
+
+/// The button, the persons who could approve, and the proposals that wait already.
+fn submit(view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> Markup {
+    let keys = rules
+        .human_keys
+        .iter()
+        .filter(|it| rules.is_usable(it) && it.scopes.contains(&class));
+    let others = BTreeSet::from_iter(
+        keys.map(|it| it.subject_id.as_str())
+            .filter(|it| !view.is_mine(it)),
+    );
+    let required = rules.constitution.human_approvals_required.max(1);
+    let command = if class == ActionClass::ResetFrozen {
+        "reset --cause TEXT"
+    } else {
+        "grant restore --dataset FILE --rollback-plan FILE"
+    };
+    html! {
+        @for it in view.intents.iter().filter(|it| waits_for_people(it) && it.action == class.word()) {
+            p.warning { a href={ "/intents/" (hex::encode(&it.intent_digest)) } { "A proposal by " (plain(&it.proposer)) } " waits already." }
+        }
+        @if (others.len() as u64) < required {
+            p.warning { "Too few other persons could approve your proposal. Let an operator run " code { "redlatch propose " (command) } ", and approve that." }
+        } @else {
+            p { button.yes #propose type="submit" { (text) } " " span.quiet { "Then " (required) " of these must approve: " (list(others)) } }
+        }
+        p #problem role="alert" {}
+    }
+}

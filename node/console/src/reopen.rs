@@ -1,0 +1,199 @@
+//! After a stop, a person proposes the reset, and then the return of the grants. Other persons decide both.
+//!
+//! The page names the grounds or grants that it has shown. So a proposal never covers a stop that came later.
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::response::Response;
+use axum::routing::post;
+use redlatch_client::in_force::InForce;
+use redlatch_client::propose::propose_once;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_journal::decide::names_every_ground;
+use redlatch_types::records::{
+    ActionPayload, GrantPayload, ResetPayload, RestorationPayload, RestoredGrant, Text,
+};
+use redlatch_types::{Digest, IntentDigest};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::page::{json_answer, read_json};
+use crate::request::{Context, complete};
+use crate::{ConsoleContext, Routes};
+
+/// The way back for grants that were restored here. The intent has its digest.
+pub(crate) const ROLLBACK_PLAN: &str = "Stop the agent. The reset lowers its grants to A0.";
+
+/// What a form sends.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Form {
+    /// Numbers of grounds, or ids of grants.
+    chosen: Vec<String>,
+    #[serde(default)]
+    cause: String,
+}
+
+pub(crate) fn routes() -> Routes {
+    Router::new()
+        .route(
+            "/stops/reset",
+            post(async |State(context): Context, body: Bytes| propose(&context, &body, reset)),
+        )
+        .route(
+            "/stops/restore",
+            post(async |State(context): Context, body: Bytes| {
+                propose(&context, &body, |form, rules| {
+                    restoration(form, rules, last_reset(&context)?)
+                })
+            }),
+        )
+}
+
+/// A repeat finds the proposal that waits already.
+fn propose(
+    context: &ConsoleContext,
+    body: &[u8],
+    payload: impl FnOnce(&Form, &InForce) -> Result<ActionPayload, Failure>,
+) -> Response {
+    json_answer(complete(async {
+        let form = read_json(body)?;
+        let client = context.common.current_client("approver").await?;
+        let intent = propose_once(&client, payload(&form, &client.in_force().await?)?).await?;
+        Ok(json!({ "page": format!("/intents/{intent}") }))
+    }))
+}
+
+fn usage(text: impl Into<String>) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+impl Form {
+    /// Those of `offered` that the person has chosen. All must still be there.
+    fn select<T>(
+        &self,
+        offered: impl Iterator<Item = T>,
+        id: impl Fn(&T) -> String,
+    ) -> Result<Vec<T>, Failure> {
+        let found = Vec::from_iter(offered.filter(|it| self.chosen.contains(&id(it))));
+        match self.chosen.len() {
+            0 => Err(usage("nothing is chosen").hint("tick at least one box")),
+            count if count != found.len() => {
+                Err(usage("the list has changed meanwhile").hint("load the page again"))
+            }
+            _ => Ok(found),
+        }
+    }
+}
+
+fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
+    let grounds = form.select(
+        rules.grounds.iter().map(|it| it.number),
+        ToString::to_string,
+    )?;
+    let cause = Text::new(form.cause.trim())
+        .map_err(|it| usage(format!("the cause cannot be recorded: {it}")))?;
+    if cause.as_str().is_empty() {
+        return Err(
+            usage("the cause is empty").hint("say what went wrong, and how it was repaired")
+        );
+    }
+    let reset = ResetPayload { grounds, cause };
+    match names_every_ground(rules.grounds.iter(), &reset) {
+        true => Ok(ActionPayload::ResetFrozen(reset)),
+        false => Err(usage("another stop covers the same scope").hint("read it, and tick it too")),
+    }
+}
+
+/// The grants that a reset has lowered, each with its earlier tier.
+pub(crate) fn lowered(rules: &InForce) -> impl Iterator<Item = RestoredGrant> {
+    rules.grants.iter().filter_map(|(it, _)| {
+        let tier = it
+            .restorable_tier_optional
+            .filter(|tier| *tier > it.max_tier)?;
+        Some(RestoredGrant {
+            grant_id: it.id(),
+            subject_id: it.subject_id.clone(),
+            tier,
+        })
+    })
+}
+
+/// The data that justify the restoration are the reset, because approvers can read its cause in the journal.
+fn restoration(
+    form: &Form,
+    rules: &InForce,
+    reset: IntentDigest,
+) -> Result<ActionPayload, Failure> {
+    let mut grants = form.select(lowered(rules), |it| it.grant_id.to_string())?;
+    grants.sort_by_key(|it| it.grant_id);
+    let restoration = RestorationPayload {
+        grants,
+        dataset_digest: reset.0,
+        rollback_digest: Digest::of(ROLLBACK_PLAN.as_bytes()),
+    };
+    Ok(ActionPayload::GrantChange(Box::new(GrantPayload::Restore(
+        restoration,
+    ))))
+}
+
+/// # Errors
+/// [`Failure`] until the history has the end of every stop.
+pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failure> {
+    let history = context.history.read();
+    let last = history
+        .index
+        .stops
+        .iter()
+        .max_by_key(|it| it.reset.map_or(u64::MAX, |(_, at)| at));
+    let reset = last
+        .and_then(|it| it.reset)
+        .filter(|_| history.is_caught_up);
+    reset.map(|(intent, _)| intent).ok_or_else(|| {
+        Failure::new(
+            ExitCode::Unavailable,
+            "a stop is in force, or the console has not read its reset yet",
+        )
+        .hint("load the page again in a moment")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::event::{Ground, GroundCause};
+    use redlatch_types::records::RedScope;
+    use redlatch_types::{GroundNumber, LatchNumber};
+
+    use super::*;
+
+    #[test]
+    fn a_reset_covers_no_stop_that_the_person_has_not_chosen() {
+        let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).unwrap();
+        let ground = |it| Ground {
+            number: GroundNumber(it),
+            scopes: vec![RedScope::Everything],
+            cause: GroundCause::Latch(LatchNumber(it)),
+        };
+        rules.grounds = vec![ground(1), ground(2)];
+        let propose = |chosen: &str, cause: &str| {
+            let form = Form {
+                chosen: chosen.chars().map(String::from).collect(),
+                cause: cause.to_owned(),
+            };
+            reset(&form, &rules).map(drop).map_err(|it| it.text)
+        };
+        assert_eq!(propose("21", "repaired"), Ok(()));
+        for (chosen, cause, why) in [
+            ("1", "x", "another stop"),
+            ("", "x", "nothing"),
+            ("123", "x", "changed"),
+            ("12", " ", "empty"),
+        ] {
+            assert!(
+                propose(chosen, cause).is_err_and(|it| it.contains(why)),
+                "{why}"
+            );
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! What all routes share: the values in an address, and the thread on which a request runs.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+use http::Uri;
+use redlatch_client::Failure;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world;
+use tokio::runtime::Handle;
+use tokio::task::block_in_place;
+
+use crate::ConsoleContext;
+
+/// How long a request may go on after the console was told to stop. Less than the server waits for it.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) type Context = State<Arc<ConsoleContext>>;
+
+/// The values after the question mark of an address. Empty ones are left out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Query(BTreeMap<String, String>);
+
+impl Query {
+    pub(crate) fn of(uri: &Uri) -> Query {
+        let pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+        Query(
+            pairs
+                .into_owned()
+                .filter(|(_, value)| !value.is_empty())
+                .collect(),
+        )
+    }
+
+    /// # Errors
+    /// [`Failure`] if the value does not have this type.
+    pub(crate) fn get<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {
+        self.0.get(name).map(|it| parse(it, name)).transpose()
+    }
+
+    pub(crate) fn with(mut self, name: &str, value: impl ToString) -> Query {
+        self.0.insert(name.to_owned(), value.to_string());
+        self
+    }
+
+    /// The address of `path` with these values.
+    pub(crate) fn at(&self, path: &str) -> String {
+        let query = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(&self.0)
+            .finish();
+        format!("{path}?{query}")
+    }
+
+    /// # Errors
+    /// [`Failure`] if the value is missing, or does not have this type.
+    pub(crate) fn require<T: FromStr>(&self, name: &str) -> Result<T, Failure> {
+        self.get(name)?.ok_or_else(|| invalid(name))
+    }
+}
+
+/// Reads a part of an address.
+///
+/// # Errors
+/// [`Failure`] if the text does not have this type.
+pub(crate) fn parse<T: FromStr>(text: &str, name: &str) -> Result<T, Failure> {
+    text.parse().map_err(|_| invalid(name))
+}
+
+pub(crate) fn invalid(name: &str) -> Failure {
+    Failure::new(
+        ExitCode::Usage,
+        format!("the address has no valid `{name}`"),
+    )
+    .hint("follow a link on a page of the console")
+}
+
+/// Completes the work of one request on this thread. Some of it waits for git, which blocks the thread. The work ends
+/// soon after the console was told to stop, because the process waits for this thread.
+pub(crate) fn complete<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let stopped = async {
+        world::stop_signal().await;
+        world::sleep(STOP_TIMEOUT).await;
+    };
+    let work = async {
+        tokio::select! {
+            done = work => done,
+            () = stopped => {
+                let text = "the console was stopped before there was an answer";
+                Err(Failure::new(ExitCode::Indeterminate, text)
+                    .hint("start it again, and see whether your answer was recorded"))
+            }
+        }
+    };
+    block_in_place(|| Handle::current().block_on(work))
+}

@@ -1,0 +1,137 @@
+//! `redlatch console watch`: the lists of the console, for a whole company.
+//!
+//! Its server could show people one text and let them sign another. So it has no route for a question, an answer, a
+//! proposal or a RED. It also serves no code, no log and no receipt.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use clap::Args;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::world;
+use redlatch_terminal::output::note;
+use redlatch_terminal::serving::{self, TlsFiles};
+use redlatch_terminal::{Common, Done};
+use tower::ServiceExt;
+
+use crate::guard::{self, Guard};
+use crate::notify::{self, NotifySettings};
+use crate::{ConsoleContext, announce, listen, live, origin, page, pages};
+
+/// Where readers of the shared page run their own console.
+const OWN_CONSOLE: &str = "http://localhost:7480";
+/// How long one request may take, with its handshake and its answer.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(30);
+
+/// Options of `redlatch console watch`.
+#[derive(Args)]
+pub(crate) struct SharedPage {
+    /// Address to listen on. Beyond loopback, use a token and TLS.
+    #[arg(long, value_name = "ADDRESS")]
+    listen: SocketAddr,
+    /// Address of the page for people, for example https://ops.example.
+    #[arg(long, value_name = "URL", value_parser = origin)]
+    origin: String,
+    /// File with the token that readers type as their password. A missing file is created.
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsFiles,
+    #[command(flatten)]
+    notify: NotifySettings,
+}
+
+impl SharedPage {
+    /// Serves until Ctrl-C.
+    pub(crate) async fn run(mut self, common: &Common) -> Done {
+        self.notify.webhook()?;
+        // The links in messages lead to the reader's own console, because the shared page has no page of an intent.
+        self.notify.origin = OWN_CONSOLE.to_owned();
+        let tls = self.tls.acceptor()?;
+        if tls.is_some() && !self.origin.starts_with("https://") {
+            return Err(Failure::new(
+                ExitCode::Usage,
+                "with TLS, --origin must begin with https://",
+            ));
+        }
+        let token = self.token_file.as_deref().map(serving::token).transpose()?;
+        let listener = listen(self.listen, "--listen").await?;
+        for warning in warnings(self.listen, token.is_some(), tls.is_some()) {
+            note(&warning);
+        }
+        let guard = Arc::new(Guard::of_shared_page(self.origin.clone(), token));
+        let (context, views) =
+            ConsoleContext::start(common, self.origin.clone(), &guard, Vec::new())?;
+        let login = self.token_file.map(|it| {
+            format!(
+                "; log in with any name, and the token in {} as the password",
+                it.display()
+            )
+        });
+        announce(
+            common,
+            self.origin,
+            &format!("this page only shows{}", login.unwrap_or_default()),
+        )?;
+        let notifying = notify::run(self.notify, views.subscribe());
+        let routes = guard::protect(routes(context), guard);
+        let accepting = serving::accept(
+            listener,
+            tls,
+            CONNECTION_LIFETIME,
+            move |mut request, peer| {
+                request.extensions_mut().insert(peer.ip());
+                let answer = routes.clone().oneshot(request);
+                async move { answer.await.unwrap_or_else(|never| match never {}) }
+            },
+        );
+        let background =
+            async { futures::join!(accepting, live::follow(common.clone(), views), notifying).0 };
+        tokio::select! {
+            () = world::stop_signal() => Ok(0),
+            never = background => match never {},
+        }
+    }
+}
+
+pub(crate) fn routes(context: Arc<ConsoleContext>) -> Router {
+    pages::lists().merge(page::assets()).with_state(context)
+}
+
+/// What an operator must know about a page that other computers can reach.
+fn warnings(listen: SocketAddr, has_token: bool, has_tls: bool) -> Vec<String> {
+    let lacks = [
+        (
+            has_token,
+            "WITHOUT A LOGIN: everyone who reaches it reads what agents and persons do. Pass --token-file",
+        ),
+        (
+            has_tls,
+            "WITHOUT TLS: the network can read and change all that is sent. Pass --tls-certificate and --tls-key",
+        ),
+    ];
+    let lacks = lacks
+        .into_iter()
+        .filter(|(has, _)| !has && !listen.ip().to_canonical().is_loopback());
+    lacks
+        .map(|(_, text)| format!("WARNING: this page listens on {listen} {text}"))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warns_of_each_missing_protection_beyond_loopback() {
+        let warned = |listen: &str, token, tls| warnings(listen.parse().unwrap(), token, tls);
+        assert!(warned("127.0.0.1:1", false, false).is_empty());
+        assert!(warned("0.0.0.0:1", true, true).is_empty());
+        assert_eq!(warned("[::]:1", false, false).len(), 2);
+        assert!(warned("192.0.2.1:1", false, true)[0].contains("--token-file"));
+        assert!(warned("192.0.2.1:1", true, false)[0].contains("--tls-key"));
+    }
+}

@@ -1,0 +1,150 @@
+//! What the commands share that serve HTTP to other computers: the options for TLS, the token's file, and the connections.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use clap::Args;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use redlatch_client::client::random;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::file::{self, Access};
+use redlatch_link::world;
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tokio_rustls::TlsAcceptor;
+
+/// How long a caller may take for the handshake, and for each part of its request.
+pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECTIONS_MAX: usize = 256;
+const HEADER_BYTES_MAX: usize = 16 << 10;
+const TOKEN_CHARS_MIN: usize = 32;
+/// Pause after a failure to accept, such as too many open files.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The options for TLS.
+#[derive(Args)]
+pub struct TlsFiles {
+    /// PEM file with the server's certificate chain.
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    tls_certificate: Option<PathBuf>,
+    /// PEM file with the certificate's key.
+    #[arg(long, value_name = "FILE", requires = "tls_certificate")]
+    tls_key: Option<PathBuf>,
+}
+
+impl TlsFiles {
+    /// `None` without the options.
+    ///
+    /// # Errors
+    /// [`Failure`] if a file cannot be read, or if the two do not belong together.
+    pub fn acceptor(&self) -> Result<Option<TlsAcceptor>, Failure> {
+        let (Some(chain), Some(key)) = (&self.tls_certificate, &self.tls_key) else {
+            return Ok(None);
+        };
+        let invalid = |path: &Path, why: &dyn std::fmt::Display| {
+            usage(format!("cannot use {}: {why}", path.display()))
+        };
+        let certificates: Result<Vec<_>, _> =
+            CertificateDer::pem_slice_iter(&file::read_file(chain)?).collect();
+        let certificates = certificates.map_err(|it| invalid(chain, &it))?;
+        let secret = PrivateKeyDer::from_pem_slice(&file::read_private(key)?)
+            .map_err(|it| invalid(key, &it))?;
+        let config = rustls::ServerConfig::builder_with_provider(Arc::new(
+            rustls::crypto::ring::default_provider(),
+        ))
+        .with_safe_default_protocol_versions()
+        .and_then(|it| {
+            it.with_no_client_auth()
+                .with_single_cert(certificates, secret)
+        });
+        Ok(Some(TlsAcceptor::from(Arc::new(
+            config.map_err(|it| invalid(chain, &it))?,
+        ))))
+    }
+}
+
+/// The token in a private file. Creates the file if it is missing.
+///
+/// # Errors
+/// [`Failure`] if others can read the file, or if the token is too short.
+pub fn token(path: &Path) -> Result<String, Failure> {
+    if !path.exists() {
+        file::create_file(path, format!("{}\n", random()).as_bytes(), Access::Private)?;
+    }
+    let saved = file::read_private(path)?;
+    let token = String::from_utf8_lossy(&saved)
+        .trim_start_matches('\u{feff}')
+        .trim()
+        .to_owned();
+    if token.len() < TOKEN_CHARS_MIN || !token.chars().all(|it| it.is_ascii_graphic()) {
+        let text = format!(
+            "{} must have one token of at least {TOKEN_CHARS_MIN} ASCII characters",
+            path.display()
+        );
+        return Err(usage(text).hint("delete the file, and this command creates a token"));
+    }
+    Ok(token)
+}
+
+fn usage(text: String) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+/// Serves for ever. Each connection has one request, and ends after `lifetime`. So a slow caller holds its place only for
+/// a while.
+pub async fn accept<F: Future<Output = Response> + Send>(
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
+    lifetime: Duration,
+    answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
+) -> Infallible {
+    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    loop {
+        let place = Arc::clone(&places).acquire_owned().await;
+        let Ok((stream, peer)) = listener.accept().await else {
+            world::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let (tls, answer) = (tls.clone(), answer.clone());
+        let answer = move |request| answer(request, peer);
+        world::spawn(world::timeout(lifetime, async move {
+            match tls {
+                None => serve(stream, answer).await,
+                Some(tls) => {
+                    if let Ok(Ok(stream)) = world::timeout(READ_TIMEOUT, tls.accept(stream)).await {
+                        serve(stream, answer).await;
+                    }
+                }
+            }
+            drop(place);
+        }));
+    }
+}
+
+async fn serve<F: Future<Output = Response>>(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    answer: impl Fn(Request) -> F,
+) {
+    let service = service_fn(move |request: Request<_>| {
+        let response = answer(request.map(Body::new));
+        async move { Ok::<_, Infallible>(response.await) }
+    });
+    let mut server = http1::Builder::new();
+    server.keep_alive(false).max_buf_size(HEADER_BYTES_MAX);
+    server
+        .timer(TokioTimer::new())
+        .header_read_timeout(READ_TIMEOUT);
+    // A broken connection concerns only its caller.
+    let _ = server.serve_connection(TokioIo::new(stream), service).await;
+}

@@ -1,0 +1,293 @@
+// An agent works, and a person follows it on every page of the console. Other persons decide in a terminal.
+
+import assert from "node:assert/strict";
+import { execFile, execFileSync } from "node:child_process";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { promisify } from "node:util";
+import {
+  HOSTILE,
+  assertNoFaults,
+  browser,
+  follow,
+  inspect,
+  origin,
+  page,
+  reach,
+  sees,
+  shared,
+  start,
+  use,
+} from "./reader.mjs";
+
+const ended = new AbortController();
+
+/** Runs the tool. Each of `texts` is one more argument. */
+async function tool(line: string, ...texts: string[]): Promise<Record<string, string>> {
+  const { stdout } = await promisify(execFile)("redlatch", ["-o", "json", ...line.split(" "), ...texts], {
+    signal: ended.signal,
+  });
+  return JSON.parse(stdout);
+}
+
+const git = (...words: string[]) => execFileSync("git", words).toString().trim();
+
+function commit(message: string, files: Record<string, string>): string {
+  for (const [path, content] of Object.entries(files)) {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, content);
+    git("add", "--force", path);
+  }
+  git("commit", "--quiet", "--author", `agent${HOSTILE.slice(-1)} <agent@example.com>`, "-m", message + HOSTILE);
+  return git("rev-parse", "HEAD");
+}
+
+const retry = (tries: number) => ({
+  "src/retry.py": `"""Repeats a call that has failed."""\n\n\ndef retry(call, tries=${tries}):\n    for left in reversed(range(tries)):\n        try:\n            return call()\n        except OSError:\n            if not left:\n                raise\n`,
+});
+const test = (expected: number) => ({
+  "tests/test_retry.py": `import unittest\nfrom retry import retry\n\n\nclass RetryTest(unittest.TestCase):\n    def test_result(self):\n        self.assertEqual(retry(lambda: 1), ${expected}, ${JSON.stringify(`the result${HOSTILE}`).replace("\u202e", "\\u202e")})\n`,
+});
+const shownIntent = () => page.url().slice(-64);
+const approve = (intent: string) => tool(`--as deputy approve --yes ${intent}`);
+
+async function openWaiting(text: string) {
+  await page.goto(origin);
+  await follow(`[data-waiting] a:has-text("${text}")`);
+}
+
+async function rules() {
+  const constitution = execFileSync("redlatch", ["constitution"]).toString();
+  writeFileSync("../constitution.toml", constitution.replaceAll("http://localhost:7480", origin));
+  await approve((await tool("propose constitution ../constitution.toml")).intent);
+  await page.goto(start);
+  await sees("main", "Nothing waits for you.");
+  await tool("propose check test --path tox.ini --time-limit 600 --command", `${process.env.CHECK} --failfast`);
+  await follow("[data-waiting] a");
+  await sees("#rules", "command", "unittest --failfast", "1800", "600", "tox.ini");
+  await inspect("rules");
+  await approve(shownIntent());
+  await sees("#decision", "in force");
+}
+
+async function mission() {
+  const steps = `[[steps]]\ncommand = "${process.env.CHECK}"\n[[steps]]\nland = "main"\n[[steps]]\nland = "main"\nclaim = "the manual describes it"`;
+  writeFileSync("../brief.toml", `goal = 'Calls survive a short outage${HOSTILE}'\nbudget = 20\n${steps}`);
+  await tool("mission new ../brief.toml");
+  await openWaiting("Calls survive");
+  await inspect("scope");
+  await tool("--as deputy mission confirm m1 --yes");
+  await sees("#decision", "has moved on");
+  assert(await page.isHidden("#confirm"));
+  const awaits = async (step: string) => {
+    while ((await tool("mission next m1")).next !== step) await setTimeout(200);
+  };
+  await awaits("claim");
+  const broken = commit("Add retry", {
+    ...retry(3),
+    ...test(2),
+    ...(process.env.CLONE ? {} : { "tests/__init__.py": "" }),
+  });
+  await tool("mission claim m1 --commit HEAD");
+  await sees("#timeline", `failed on ${broken.slice(0, 8)}`);
+  await tool(
+    "mission branch m1 --cause tokens --kind spending --amount 30 --judge budget --claim",
+    `the repair needs more tokens${HOSTILE}`,
+  );
+  await tool("mission claim m1 --note", "one more try");
+  await tool("--as deputy mission answer m1 --yes");
+  await awaits("claim");
+  await tool("mission spend m1 35 --for", `model tokens${HOSTILE}`);
+  commit("Expect the result of the call", test(1));
+  await tool("mission claim m1 --commit HEAD");
+  await awaits("land");
+  await tool("land --mission m1 --step 2");
+  await awaits("land");
+  const last = commit("Describe retry", {
+    "docs/retry.md": "# Retry\n\n`retry(call)` repeats a call after an `OSError`.\n",
+  });
+  await tool("land --mission m1 --step 3");
+  await awaits("claim");
+  await tool("mission claim m1 --note", `retry() is tested and described${HOSTILE}`);
+  await openWaiting("Calls survive");
+  await sees("#state", "spent 35 of 50");
+  await sees("#terms", "budget\n50");
+  await sees("#steps", `passed on ${last.slice(0, 8)}`, "branch 1");
+  await sees("#delivery", "3 commits", "def retry(call, tries=3)", "# Retry");
+  await use("#timeline .log summary");
+  await sees("#timeline", "AssertionError: 1 != 2", "35: model tokens", "branch opened");
+  await inspect("mission");
+}
+
+async function decisions(): Promise<string> {
+  await approve((await tool("propose mode HUMAN_GATED --evidence ../dev.log --rollback-plan ../dev.log")).intent);
+  commit("Accept any result", { ...test(3), "tox.ini": "[tox]\nenvlist = py\n" });
+  const locked = Array.from({ length: 600 }, (_, number) => `package-${number}==1.0\n`).join("");
+  const risky = commit("Pin the dependencies\n\nThe tests need fixed versions.", {
+    [`requirements${HOSTILE}.lock`]: locked,
+  });
+  await assert.rejects(tool("land"));
+  const declined = assert.rejects(tool(`land --waive test --commit ${risky}`));
+  git("reset", "--quiet", "--hard", "HEAD~2");
+  const landed = tool(`land --commit ${commit("Try a failed call five times", retry(5))}`);
+  writeFileSync("../notes.md", `# 2.0\n\nCalls are repeated after a short outage.${HOSTILE}\n`);
+  const called = tool(
+    "effect call announce --wait 1000 --input notes=../notes.md --arg",
+    `title=Version 2.0${HOSTILE}`,
+  );
+  await page.goto(origin);
+  await sees("#live", "Pin the dependencies", "five times", "announce", "min left", "waiting ");
+  await sees("#questions", "4");
+  await inspect("inbox");
+
+  await openWaiting("announce");
+  await sees("#call", "pr --header Version 2.0", "notes.md", "Calls are repeated");
+  await inspect("call");
+  await approve(shownIntent());
+  await called;
+
+  await openWaiting("Pin the dependencies");
+  await tool(`--as deputy decline --yes ${shownIntent()} --reason`, `The test must stay${HOSTILE}`);
+  await sees(
+    ".concerns",
+    "is waived",
+    "failed 1 time",
+    "defines a check: tox.ini",
+    "existing tests",
+    "The test must stay",
+  );
+  await inspect("objections");
+  assert(await page.isDisabled("#approve"));
+  await use("[data-unread] button");
+  await sees("main", "package-599");
+  assert(await page.isEnabled("#approve"));
+  await tool(`decline --yes ${shownIntent()} --reason`, `Repair the code, not the test${HOSTILE}`);
+  await declined;
+
+  await openWaiting("five times");
+  await sees(".review", "v1 approves v2 approves v3 approves v4 approves unsigned advice", "passed test");
+  await sees(".lines .added b", "5");
+  await inspect("landing");
+  const bar = (await page.locator("#decision").boundingBox())!;
+  for (const [part, limit] of Object.entries({
+    ".lines": bar.y,
+    "#checks": bar.y,
+    "#verifiers": bar.y,
+    "#approve": 800,
+  })) {
+    const box = (await page.locator(part).boundingBox())!;
+    assert(box.y >= 0 && box.y + box.height <= limit, `${part} needs scrolling`);
+  }
+  await use("#checks summary");
+  await sees("#checks pre", "OK");
+  await use(".file summary");
+  assert(await page.isHidden(".lines"));
+  await reach("#approve");
+  await approve(shownIntent());
+  await landed;
+  await sees("#decision", "done", "is at");
+  await sees("#state", "done");
+  return shownIntent();
+}
+
+async function endedMission() {
+  await tool("--as deputy mission answer m1 --yes");
+  while ((await tool("mission next m1")).next !== "complete") await setTimeout(200);
+  await tool("mission close m1");
+  await follow("nav a[href='/missions']");
+  await sees("table", "complete");
+  await inspect("missions");
+  await follow("table a");
+  await sees("main", "complete", "def retry(call, tries=3)", "closed");
+  await inspect("ended-mission");
+  await follow("#timeline a");
+  await sees("#verifiers", "approves", "signed by");
+  await inspect("landed");
+}
+
+async function stop(landing: string) {
+  await tool(
+    `--as deputy red raise --verb rollback --scope intent:${landing} --reason`,
+    `Five tries overload the server${HOSTILE}`,
+  );
+  await follow("nav a[href='/stops']");
+  await sees("#strip", "Stopped");
+  await sees(".stop", "deputy", "Five tries overload", "all that agent does");
+  await page.locator(".stop .badge:text-is('undone')").waitFor();
+  const time = page.locator(".stop time").first();
+  const local = new Date((await time.getAttribute("datetime"))!).toLocaleTimeString("en-GB", {
+    timeZone: "Asia/Kolkata",
+    timeStyle: "short",
+  });
+  await sees(".stop time", local);
+  await inspect("stop");
+  await use("#red > summary");
+  await use("#red-reason", `A drill${HOSTILE}`);
+  await sees("#stop-outcome", "RED 2 stops everything");
+  await sees("#way-back", "Stop 2");
+  await use("#cause", `The server has a queue now${HOSTILE}`);
+  await sees("#problem", "Another stop");
+  await reach("#choice-2");
+  await page.keyboard.press("Space");
+  await follow("#propose");
+  await sees("main", "has a queue now", "Five tries overload", "A drill", "another person must approve");
+  assert.equal(await page.locator("#approve").count(), 0);
+  await inspect("reset");
+  await assert.rejects(tool(`approve --yes ${shownIntent()}`));
+  await approve(shownIntent());
+  await follow("nav a[href='/stops']");
+  await sees("#way-back", "agent back to A3");
+  await inspect("return");
+  await follow("#propose");
+  await sees("main", "has a queue now");
+  await sees("#rules", "grant of agent: tier", "A0", "A3");
+  await approve(shownIntent());
+}
+
+async function lists() {
+  await follow("nav a[href='/organism']");
+  await sees("#strip", "Running", "HUMAN_GATED");
+  await sees("main", "A3 for land", "left", "leader", "v4", "sentinel", "actuator", "runner", "effector", "deputy");
+  await inspect("organism");
+  await follow("nav a[href='/history']");
+  await inspect("history");
+  await reach("[name=outcome]");
+  await page.keyboard.type("declined");
+  await page.fill("[name=from]", "2020-02-29");
+  await follow("#search button");
+  await sees("main", "1 action,", "Repair the code");
+  assert.equal(await page.inputValue("[name=from]"), "2020-02-29");
+  const [download] = await Promise.all([page.waitForEvent("download"), use("td a[href^='/receipts']")]);
+  assert.equal(
+    (await tool("receipt verify --policy ../organism/trust-policy.txt", await download.path())).event,
+    "declined",
+  );
+  await page.fill("[name=until]", "2020-03-01");
+  await follow("#search button");
+  await sees("#found", "0 actions");
+  await page.goto(`${origin}/missions/m9`);
+  await inspect("failure");
+  await page.goto(shared);
+  await sees("main", "Nothing waits for persons.", "Recently ended");
+  assert.equal(await page.locator("button").count(), 0);
+  await inspect("shared");
+  await page.context().setOffline(true);
+  await sees("#strip", "Unknown", "What you see is old");
+}
+
+try {
+  await rules();
+  await mission();
+  const landing = await decisions();
+  await endedMission();
+  await stop(landing);
+  await lists();
+  assertNoFaults();
+} catch (error) {
+  console.error(readFileSync("../console.log", "utf8"), error);
+  process.exitCode = 1;
+} finally {
+  await browser.close();
+  ended.abort();
+}
