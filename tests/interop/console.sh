@@ -50,6 +50,7 @@ END
 export CHECK='PYTHONPATH=src python3 -m unittest'
 redlatch dev ../organism --ready-within 600 --repo . --check "$CHECK" --actions ../actions.toml >../dev.log 2>&1 &
 await ../dev.log ' land'
+redlatch gate watch --repo ../organism/repositories/demo.git >../gate.log 2>&1 &
 if [ -n "${CLONE:-}" ]; then
     renewal="$(redlatch -o json propose grant renew agent --budget 500 --dataset ../dev.log --rollback-plan ../dev.log)"
     redlatch approve --yes "$(node -p "($renewal).intent")" >/dev/null 2>&1

@@ -119,9 +119,10 @@ async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure>
                     InputPreview::Output(text) => {
                         show(format!("The output of the call that made {name}"), text)
                     }
-                    InputPreview::Unreadable => {
-                        note(&format!("The input {name} is binary or too large to show."))
-                    }
+                    InputPreview::Unreadable(why) => note(&format!(
+                        "The input {name} is not shown: {}",
+                        escape::value(why)
+                    )),
                 }
             }
             show(

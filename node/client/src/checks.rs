@@ -154,10 +154,11 @@ pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
 }
 
 /// Fetches a log from a gated repository, and checks it against its digest. `git` knows the names of remotes.
-///
-/// # Errors
-/// [`Failure`] if the repository does not answer, or does not have this log.
-pub async fn read_log(git: &Git, address: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
+pub(crate) async fn read_log(
+    git: &Git,
+    address: &str,
+    digest: &Digest,
+) -> Result<Vec<u8>, Failure> {
     let unusable = |what: &str| Failure::new(ExitCode::Error, format!("the log {digest} {what}"));
     let reference = format!("{LOGS}{digest}");
     let listed = git

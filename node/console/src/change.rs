@@ -13,46 +13,40 @@ pub(crate) mod lines;
 mod tests;
 pub(crate) mod view;
 
-use std::path::Path;
-
 use axum::Router;
-use axum::extract::{self, State};
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use http::Uri;
 use maud::{Markup, html};
 use redlatch_client::Failure;
-use redlatch_client::checks::read_log;
-use redlatch_client::git::Git;
+use redlatch_client::git::ObjectFormat;
+use redlatch_gate::push::LOGS;
 use redlatch_types::{Digest, Name};
 
 use crate::html::{listing, loader};
 use crate::page::{download, json_problem};
 use crate::request::{Context, Query, complete, invalid};
 use crate::{ConsoleContext, Routes};
+use clones::Repository;
 use compare::{Range, Window};
 
 pub(crate) fn routes() -> Routes {
     Router::new().route("/git/{part}", get(show))
 }
 
-async fn show(
-    State(context): Context,
-    extract::Path(part): extract::Path<String>,
-    uri: Uri,
-) -> Response {
+async fn show(State(context): Context, Path(part): Path<String>, uri: Uri) -> Response {
     complete(load(&context, &part, &Query::of(&uri))).unwrap_or_else(|it| json_problem(&it))
 }
 
 async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Response, Failure> {
     if part == "log" {
-        let source = clones::source(context, &query.require("repository")?)?;
-        let log = read_log(
-            &Git::in_folder(Path::new("/")),
-            &source,
-            &query.require("digest")?,
-        )
-        .await?;
+        let format = ObjectFormat::of_name(&query.require::<String>("format")?)?;
+        let repository = Repository::of(context, &query.require("repository")?, format)?;
+        let log = repository.stored(LOGS, &query.require("digest")?).await;
+        let log = log.map_err(|it| {
+            it.hint("only a runner service stores its logs, and only in the gated repository")
+        })?;
         return Ok(listing("the check", &String::from_utf8_lossy(&log)).into_response());
     }
     let range = Range::of_query(query)?;
@@ -81,9 +75,15 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
 }
 
 /// A fold that loads a runner's log when it is opened.
-pub(crate) fn log(repository: &Name, digest: &Digest, summary: Markup) -> Markup {
+pub(crate) fn log(repository: &Name, commit: &str, digest: &Digest, summary: Markup) -> Markup {
+    let format = if commit.len() == ObjectFormat::Sha256.digits() {
+        "sha256"
+    } else {
+        "sha1"
+    };
     let url = Query::default()
         .with("repository", repository)
+        .with("format", format)
         .with("digest", digest)
         .at("/git/log");
     html! { details.log { summary { (summary) " " span.link { "log" } } (loader(&url, "Load the log", false)) } }

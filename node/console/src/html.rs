@@ -64,12 +64,18 @@ pub(crate) fn short_id(id: impl ToString) -> Markup {
 
 /// A sentence of redlatch in which each id is short, and each time is local.
 pub(crate) fn sentence(text: &str) -> Markup {
-    let is_id = |word: &str| word.len() >= 40 && word.bytes().all(|it| it.is_ascii_hexdigit());
-    let is_time = |word: &str| {
-        word.replace(|it: char| it.is_ascii_digit(), "0") == "0000-00-00T00:00:00.000Z"
-    };
+    abridged(&escape::value(text))
+}
+
+pub(crate) fn is_time(word: &str) -> bool {
+    word.replace(|it: char| it.is_ascii_digit(), "0") == "0000-00-00T00:00:00.000Z"
+}
+
+fn abridged(escaped: &str) -> Markup {
+    let is_id =
+        |word: &str| matches!(word.len(), 40 | 64) && word.bytes().all(|it| it.is_ascii_hexdigit());
     html! {
-        @for piece in escape::value(text).split_inclusive(' ') {
+        @for piece in escaped.split_inclusive(' ') {
             @let word = piece.trim_end_matches([' ', ',', ';', ':', '.']);
             @if is_id(word) { (short_id(word)) }
             @else if is_time(word) { time datetime=(word) { (word) } }
@@ -117,7 +123,7 @@ pub(crate) fn row(name: &str, content: Markup) -> Markup {
 
 /// One line by a person, an agent or a program, marked as such.
 pub(crate) fn quoted(text: &str) -> Markup {
-    html! { q title="Text by others. redlatch did not check it." { (escape::field("message", text)) } }
+    html! { q title="Text by others. redlatch did not check it." { (abridged(&escape::field("message", text))) } }
 }
 
 /// Like [`quoted`], but only the beginning.

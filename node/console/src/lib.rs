@@ -243,8 +243,7 @@ async fn run_own(
 /// Everything that a person can see and do in their own console.
 fn own_routes(context: Arc<ConsoleContext>) -> Router {
     pages::lists()
-        .merge(pages::details())
-        .merge(change::routes())
+        .merge(pages::details(Arc::clone(&context)))
         .merge(reopen::routes())
         .merge(decision::routes())
         .merge(mission_decision::routes())

@@ -466,8 +466,8 @@ pub(super) mod tests {
             .collect();
         view.knows_all_calls = true;
         assert_eq!(view.condition(), Condition::Running);
-        view.last_calls.insert("verifier/v2".to_owned(), 180_000);
+        view.last_calls.insert("verifier/vb".to_owned(), 180_000);
         assert_eq!(view.condition(), Condition::Degraded);
-        assert_eq!(view.faults(), ["verifier v2: silent for 3 min"]);
+        assert_eq!(view.faults(), ["verifier vb: silent for 3 min"]);
     }
 }

@@ -10,14 +10,25 @@ pub(crate) mod missions;
 mod organism;
 mod stops;
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Request, State};
+use axum::middleware::{self, Next};
 use axum::routing::get;
 use maud::{Markup, html};
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::world;
+use tokio::sync::Semaphore;
 
-use crate::page::{STRIP, page, update};
+use crate::page::{STRIP, or_failure, page, update};
 use crate::request::Context;
-use crate::{ConsoleContext, Routes};
+use crate::{ConsoleContext, Routes, change};
+
+/// A browser opens six connections to the console, for all its tabs. A stop needs one of them.
+const SLOW_REQUESTS_MAX: usize = 4;
+const PLACE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pages that the shared page has too.
 pub(crate) fn lists() -> Routes {
@@ -45,13 +56,30 @@ pub(crate) fn lists() -> Routes {
 }
 
 /// The pages that only a person's own console has.
-pub(crate) fn details() -> Routes {
-    Router::new()
+pub(crate) fn details(context: Arc<ConsoleContext>) -> Routes {
+    let slow = change::routes()
         .route("/intents/{digest}", get(intent::show))
-        .route("/live/intents/{digest}", get(intent::live))
         .route("/missions/{id}", get(mission::show))
+        .route("/receipts/{position}", get(history::receipt));
+    limited(slow, context)
+        .route("/live/intents/{digest}", get(intent::live))
         .route("/live/missions/{id}", get(mission::live))
-        .route("/receipts/{position}", get(history::receipt))
+}
+
+/// Lets only a few of these requests wait for other computers at a time.
+fn limited(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
+    let places = Arc::new(Semaphore::new(SLOW_REQUESTS_MAX));
+    routes.route_layer(middleware::from_fn(move |request: Request, next: Next| {
+        let (places, context) = (Arc::clone(&places), Arc::clone(&context));
+        async move {
+            let Ok(_place) = world::timeout(PLACE_TIMEOUT, places.acquire()).await else {
+                let busy = Failure::new(ExitCode::Unavailable, "other pages are still loading")
+                    .hint("load this one again in a moment");
+                return or_failure(&context, Err(busy));
+            };
+            next.run(request).await
+        }
+    }))
 }
 
 /// A page whose `parts` all stay current.
@@ -75,4 +103,21 @@ fn list(
     Router::new()
         .route(path, get(whole))
         .route(live, get(changing))
+}
+
+#[cfg(test)]
+mod tests {
+    use tower::ServiceExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn pages_that_hang_leave_the_browser_a_connection() {
+        let context = crate::tests::context(false, Default::default());
+        let hanging = Router::new().route("/", get(std::future::pending::<()>));
+        let routes: Router = limited(hanging, Arc::clone(&context)).with_state(context);
+        let requests = (0..5).map(|_| routes.clone().oneshot(<Request>::default()));
+        let (first, ..) = futures::future::select_all(requests).await;
+        assert_eq!(first.unwrap().status(), 503);
+    }
 }

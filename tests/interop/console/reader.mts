@@ -61,6 +61,7 @@ export async function follow(selector: string, text = "") {
 
 /** Checks the present page in both sizes and colours. */
 export async function inspect(name: string) {
+  console.log(`console: the page ${name}`);
   await sees("#strip", "mode ", "read ");
   assert.equal(await page.locator("img").count(), 0, `${name}: a text has become markup`);
   assert(!(await page.textContent("html"))?.includes("\u202e"), `${name}: a text can reorder others`);

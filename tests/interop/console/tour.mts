@@ -57,6 +57,14 @@ async function openWaiting(text: string) {
   await follow(`[data-waiting] a:has-text("${text}")`);
 }
 
+/** Waits until the mission needs this step. */
+async function awaits(step: string) {
+  for (let tries = 0, answer; (answer = await tool("mission next m1")).next !== step; tries++) {
+    assert(tries < 300, JSON.stringify(answer));
+    await setTimeout(300);
+  }
+}
+
 async function rules() {
   const constitution = execFileSync("redlatch", ["constitution"]).toString();
   writeFileSync("../constitution.toml", constitution.replaceAll("http://localhost:7480", origin));
@@ -80,9 +88,6 @@ async function mission() {
   await tool("--as deputy mission confirm m1 --yes");
   await sees("#decision", "has moved on");
   assert(await page.isHidden("#confirm"));
-  const awaits = async (step: string) => {
-    while ((await tool("mission next m1")).next !== step) await setTimeout(200);
-  };
   await awaits("claim");
   const broken = commit("Add retry", {
     ...retry(3),
@@ -105,15 +110,15 @@ async function mission() {
   await tool("land --mission m1 --step 2");
   await awaits("land");
   const last = commit("Describe retry", {
-    "docs/retry.md": "# Retry\n\n`retry(call)` repeats a call after an `OSError`.\n",
+    "manual/retry.md": "# Retry\n\n`retry(call)` repeats a call after an `OSError`.\n",
   });
   await tool("land --mission m1 --step 3");
-  await awaits("claim");
+  await awaits("judge");
   await tool("mission claim m1 --note", `retry() is tested and described${HOSTILE}`);
   await openWaiting("Calls survive");
   await sees("#state", "spent 35 of 50");
   await sees("#terms", "budget\n50");
-  await sees("#steps", `passed on ${last.slice(0, 8)}`, "branch 1");
+  await sees("#steps", `passed on ${last.slice(0, 8)}`, `commit ${last.slice(0, 8)}`, "branch 1");
   await sees("#delivery", "3 commits", "def retry(call, tries=3)", "# Retry");
   await use("#timeline .log summary");
   await sees("#timeline", "AssertionError: 1 != 2", "35: model tokens", "branch opened");
@@ -143,6 +148,7 @@ async function decisions(): Promise<string> {
 
   await openWaiting("announce");
   await sees("#call", "pr --header Version 2.0", "notes.md", "Calls are repeated");
+  await sees(".concerns", "No verifier has judged this");
   await inspect("call");
   await approve(shownIntent());
   await called;
@@ -193,7 +199,7 @@ async function decisions(): Promise<string> {
 
 async function endedMission() {
   await tool("--as deputy mission answer m1 --yes");
-  while ((await tool("mission next m1")).next !== "complete") await setTimeout(200);
+  await awaits("complete");
   await tool("mission close m1");
   await follow("nav a[href='/missions']");
   await sees("table", "complete");

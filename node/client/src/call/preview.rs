@@ -33,15 +33,15 @@ pub enum InputPreview {
     Text(String),
     /// The output of the earlier call that has made the file. The file itself may contain secrets.
     Output(String),
-    /// The file is binary, or too large.
-    Unreadable,
+    /// Why persons cannot read the file.
+    Unreadable(String),
 }
 
 impl Client {
     /// Asks the effector about a call that `proposer` has frozen.
     ///
     /// # Errors
-    /// [`Failure`] if the effector does not answer, or has another definition or input than the call.
+    /// [`Failure`] if the effector does not answer, or has another definition than the call.
     pub async fn call_preview(
         &self,
         payload: &CallPayload,
@@ -67,7 +67,9 @@ impl Client {
         let mut inputs = Vec::new();
         for input in &call.inputs {
             inputs.push(match call.argument(input.name.as_str()) {
-                None => sent_input(&effector, input, proposer).await?,
+                None => sent_input(&effector, input, proposer)
+                    .await
+                    .unwrap_or_else(|it| InputPreview::Unreadable(it.text)),
                 Some(earlier) => {
                     let unknown = || {
                         Failure::new(
@@ -101,7 +103,9 @@ async fn sent_input(
     proposer: &SubjectId,
 ) -> Result<InputPreview, Failure> {
     if input.bytes > INPUT_BYTES_MAX {
-        return Ok(InputPreview::Unreadable);
+        return Ok(InputPreview::Unreadable(
+            "it has more than 1 MiB".to_owned(),
+        ));
     }
     let answer = effector.ask(|mut it| {
         let request = v1::InputRequest {
@@ -115,7 +119,10 @@ async fn sent_input(
     let text = String::from_utf8(content)
         .ok()
         .filter(|it| !it.contains('\0'));
-    Ok(text.map_or(InputPreview::Unreadable, InputPreview::Text))
+    Ok(text.map_or(
+        InputPreview::Unreadable("it is binary".to_owned()),
+        InputPreview::Text,
+    ))
 }
 
 fn check_unchanged(what: &str, content: &[u8], frozen: &Digest) -> Result<(), Failure> {

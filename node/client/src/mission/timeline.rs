@@ -8,7 +8,7 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name};
 
 use super::commit_value;
-use super::facts::{act, claimed_commit};
+use super::facts::{act, claimed_commit, fetch_state};
 use super::show::fetch_report;
 use crate::answer::MissionReport;
 use crate::approve::fetch_intent;
@@ -27,7 +27,7 @@ pub struct Timeline {
 pub struct Entry {
     /// What has changed.
     pub change: MissionChange,
-    /// The number of the step that a runner has verified.
+    /// The number of the step that the evidence is about.
     pub step: Option<usize>,
     /// What proves or refutes the claim.
     pub evidence: Option<Evidence>,
@@ -58,6 +58,12 @@ impl Client {
     pub async fn mission_timeline(&self, mission: MissionNumber) -> Result<Timeline, Failure> {
         let client = &self.for_call().await?;
         let (report, brief, events) = fetch_report(client, mission).await?;
+        let proofs = match events.last().map(|it| &it.change) {
+            Some(MissionChange::Closed(packet)) => packet.proofs.clone(),
+            _ => fetch_state(client, mission)
+                .await?
+                .map_or_else(Vec::new, |(_, it)| it.proofs),
+        };
         let mut entries: Vec<Entry> = Vec::new();
         for (index, event) in events.iter().enumerate() {
             let evidence = match (&event.change, &event.basis) {
@@ -75,7 +81,7 @@ impl Client {
             };
             entries.push(Entry {
                 change: event.change.clone(),
-                step: step(event, &brief),
+                step: step(event, &brief, &proofs),
                 evidence,
             });
         }
@@ -131,7 +137,10 @@ fn commit_of(
     commits.find(|it| commit_value(contract, it).is_ok_and(|it| it == candidate))
 }
 
-fn step(event: &MissionEventV1, brief: &BriefV1) -> Option<usize> {
+fn step(event: &MissionEventV1, brief: &BriefV1, proofs: &[Option<Digest>]) -> Option<usize> {
+    if let MissionChange::Landed(intent) = &event.change {
+        return Some(proofs.iter().position(|it| *it == Some(intent.0))? + 1);
+    }
     let MissionBasis::Reading(reading) = &event.basis else {
         return None;
     };

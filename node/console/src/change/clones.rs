@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_gate::push::{CANDIDATES, EVIDENCE, EVIDENCE_BYTES_MAX};
+use redlatch_gate::push::{CANDIDATES, LOG_BYTES_MAX};
 use redlatch_link::file;
 use redlatch_link::world;
 use redlatch_types::{Digest, Name};
@@ -55,7 +55,7 @@ pub(crate) struct Clones {
 #[derive(Clone)]
 pub(crate) struct Repository {
     pub(super) git: Git,
-    pub(super) format: ObjectFormat,
+    format: ObjectFormat,
     folder: PathBuf,
     source: String,
     lock: Arc<tokio::sync::Mutex<()>>,
@@ -170,7 +170,9 @@ pub(crate) async fn subjects(
     world::spawn(async move {
         for commit in missing {
             // The page of the intent tries again, and says why it fails.
-            let _ = repository.fetch_commit(&commit).await;
+            if repository.fetch_commit(&commit).await.is_err() {
+                break;
+            }
         }
     });
     Some(subjects)
@@ -228,7 +230,7 @@ impl Repository {
         }
     }
 
-    /// Whether a source has left out old commits.
+    /// Whether old commits are missing.
     pub(super) fn is_shallow(&self) -> bool {
         self.folder.join("shallow").exists()
     }
@@ -250,17 +252,55 @@ impl Repository {
         }
     }
 
-    /// A file that a proposer has sent as evidence. `None` if the repository does not give the one with this digest.
-    pub(crate) async fn evidence(&self, digest: &Digest) -> Option<Vec<u8>> {
-        let name = format!("{EVIDENCE}{digest}");
-        let read = ["cat-file", "blob", &name];
-        if self.read(&read, EVIDENCE_BYTES_MAX).await.is_err() {
-            self.fetch(&format!("+{name}:{name}"), FETCH_WAIT)
+    /// A log or a file of evidence. The gate keeps each under a ref that ends with its digest.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not give the file with this digest.
+    pub(crate) async fn stored(&self, prefix: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
+        let name = format!("{prefix}{digest}");
+        let read = async || {
+            let (content, _) = self
+                .read(&["cat-file", "blob", &name], LOG_BYTES_MAX)
                 .await
                 .ok()?;
+            (Digest::of(&content) == *digest).then_some(content)
+        };
+        if let Some(content) = read().await {
+            return Ok(content);
         }
-        let (content, _) = self.read(&read, EVIDENCE_BYTES_MAX).await.ok()?;
-        (Digest::of(&content) == *digest).then_some(content)
+        self.create().await?;
+        self.fetch(&[], &format!("+{name}:{name}"), FETCH_WAIT)
+            .await?;
+        read().await.ok_or_else(|| {
+            Failure::new(
+                ExitCode::Error,
+                format!("the content of {name} does not match its digest"),
+            )
+        })
+    }
+
+    async fn create(&self) -> Result<(), Failure> {
+        if self
+            .list(&["cat-file", "-e", &self.empty_file()])
+            .await
+            .is_ok()
+        {
+            return Ok(());
+        }
+        file::create_private_folder(&self.folder)?;
+        let format = match self.format {
+            ObjectFormat::Sha1 => "--object-format=sha1",
+            ObjectFormat::Sha256 => "--object-format=sha256",
+        };
+        self.list(&["init", "--quiet", "--bare", "--template=", format])
+            .await?;
+        self.list(&["hash-object", "-w", "--stdin"]).await?;
+        Ok(())
+    }
+
+    /// The id of the file with which new and deleted files are compared.
+    pub(super) fn empty_file(&self) -> String {
+        hex::encode(self.format.id_of("blob", b"").unwrap_or_default())
     }
 
     async fn has(&self, commit: &ObjectId) -> bool {
@@ -281,26 +321,23 @@ impl Repository {
         if self.has(commit).await {
             return Ok(());
         }
-        file::create_private_folder(&self.folder)?;
-        let format = match self.format {
-            ObjectFormat::Sha1 => "--object-format=sha1",
-            ObjectFormat::Sha256 => "--object-format=sha256",
-        };
-        self.list(&["init", "--quiet", "--bare", "--template=", format])
-            .await?;
-        // The empty file, with which new and deleted files are compared.
-        self.list(&["hash-object", "-w", "--stdin"]).await?;
+        self.create().await?;
         // At most 256 refs tell the source what is here.
         let kept = format!("refs/fetched/{:.2}", commit.to_string());
-        let fetched = match self
-            .fetch(&format!("+{commit}:{kept}"), FETCH_TIMEOUT)
-            .await
-        {
+        let refspec = format!("+{commit}:{kept}");
+        let fetched = match self.fetch(&[], &refspec, FETCH_TIMEOUT).await {
             // Some servers only send what a ref names. The gate has a ref for each commit that has not landed.
-            Err(first @ GitError::Failed { .. }) => self
-                .fetch(&format!("+{CANDIDATES}{commit}:{kept}"), FETCH_TIMEOUT)
+            Err(first @ GitError::Failed { .. }) => match self
+                .fetch(&[], &format!("+{CANDIDATES}{commit}:{kept}"), FETCH_TIMEOUT)
                 .await
-                .or(Err(first)),
+            {
+                Ok(()) => Ok(()),
+                // An old commit may be malformed. The diff needs none of them.
+                Err(_) => self
+                    .fetch(&["--depth=1"], &refspec, FETCH_TIMEOUT)
+                    .await
+                    .or(Err(first)),
+            },
             other => other,
         };
         fetched.map_err(|it| {
@@ -310,7 +347,12 @@ impl Repository {
 
     /// Only the person's own git settings say how to connect. Those of the repository around the console do not count,
     /// because they can name programs.
-    async fn fetch(&self, refspec: &str, within: Duration) -> Result<(), GitError> {
+    async fn fetch(
+        &self,
+        options: &[&str],
+        refspec: &str,
+        within: Duration,
+    ) -> Result<(), GitError> {
         let ignored = HARMLESS_FLAWS.map(|it| format!("fetch.fsck.{it}=ignore"));
         let mut arguments = vec!["-c", "fetch.fsckObjects=true"];
         arguments.extend(ignored.iter().flat_map(|it| ["-c", it]));
@@ -322,6 +364,7 @@ impl Repository {
             "--no-recurse-submodules",
             "--no-write-fetch-head",
         ]);
+        arguments.extend(options);
         arguments.extend(["--end-of-options", &self.source, refspec]);
         self.git
             .for_remote()

@@ -1,5 +1,6 @@
 //! Asks git for the commits, files and lines between two commits.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use redlatch_client::git::{GitError, ObjectId};
@@ -49,6 +50,8 @@ pub(crate) struct Comparison {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Commit {
     pub(super) id: String,
+    /// The first one. Empty without any.
+    pub(super) parent: String,
     pub(crate) author: String,
     pub(super) committer: String,
     pub(super) message: String,
@@ -208,7 +211,7 @@ impl Comparison {
             format!("--skip={skip}"),
             format!("--max-count={}", COMMITS_MAX + 1),
         );
-        let format = "--format=%H%n%an <%ae>%n%cn <%ce>%n%B";
+        let format = "--format=%H%n%P%n%an <%ae>%n%cn <%ce>%n%B";
         let listed = self
             .repository
             .list(&[
@@ -223,11 +226,12 @@ impl Comparison {
             ])
             .await?;
         let commit = |text: &str| {
-            let mut parts = text.splitn(4, '\n');
-            let [id, author, committer, message] =
-                [(); 4].map(|()| parts.next().unwrap_or_default().trim_end().to_owned());
+            let mut parts = text.splitn(5, '\n');
+            let [id, parents, author, committer, message] =
+                [(); 5].map(|()| parts.next().unwrap_or_default().trim_end().to_owned());
             Commit {
                 id,
+                parent: parents.split(' ').next().unwrap_or_default().to_owned(),
                 author,
                 committer,
                 message,
@@ -237,6 +241,30 @@ impl Comparison {
             .split_terminator('\0')
             .map(commit)
             .collect())
+    }
+
+    /// The files that a commit adds, although the change as a whole does not touch them. The history keeps their content.
+    pub(super) async fn transient_paths(
+        &self,
+        changed: &[FileChange],
+    ) -> Result<BTreeSet<Vec<u8>>, Failure> {
+        let listed = self
+            .repository
+            .list(&[
+                "log",
+                "-z",
+                "--format=",
+                "--name-only",
+                "--no-renames",
+                "--diff-filter=A",
+                &self.span(".."),
+            ])
+            .await?;
+        let changed = BTreeSet::from_iter(changed.iter().map(|it| &*it.path));
+        let paths = listed
+            .split(|it| *it == 0)
+            .filter(|it| !it.is_empty() && !changed.contains(it));
+        Ok(paths.map(<[u8]>::to_vec).collect())
     }
 
     pub(super) async fn files(&self) -> Result<Vec<FileChange>, Failure> {
@@ -263,12 +291,7 @@ impl Comparison {
 
     /// The lines of a file. A binary file counts as text.
     pub(super) async fn patch(&self, file: &FileChange, window: Window) -> Result<Patch, Failure> {
-        let empty = hex::encode(
-            self.repository
-                .format
-                .id_of("blob", b"")
-                .unwrap_or_default(),
-        );
+        let empty = self.repository.empty_file();
         let ids = file.blobs().map(|it| it.unwrap_or(&empty));
         let around = format!(
             "--unified={}",

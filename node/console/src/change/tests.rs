@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
+use redlatch_client::git::Git;
 use redlatch_types::Bytes;
 use redlatch_types::records::{GitRef, Text};
 use tempfile::TempDir;
@@ -79,7 +80,11 @@ impl Source {
     async fn parts(&self) -> Vec<String> {
         let (mut parts, mut unread) = (Vec::new(), vec![self.page().await]);
         while let Some(part) = unread.pop() {
-            for rest in part.split("data-load=\"").skip(1) {
+            for rest in part
+                .split("data-load=\"")
+                .skip(1)
+                .filter(|it| !it.contains("diff of this commit"))
+            {
                 let uri: Uri = rest
                     .split('"')
                     .next()
@@ -280,4 +285,60 @@ fn a_path_cannot_add_a_command() {
         command.starts_with(r"git fetch -- 'ssh://host/a'\''; reboot' refs/"),
         "{command}"
     );
+}
+
+#[tokio::test]
+async fn points_to_content_that_the_diff_does_not_have() {
+    let mut source = Source::new("sha1");
+    source.commit("two", &[("secret", "a key\n")]);
+    let own_diff = html! { (source.range.query().at("/git/files")) }.0;
+    source.git(&["rm", "secret"]);
+    source.commit(
+        "three",
+        &[("film", "version https://git-lfs.github.com/spec/v1\n")],
+    );
+    assert_shows(
+        &source.page().await,
+        &[
+            "1 file that the diff does not show, such as <code>secret",
+            &own_diff,
+            "data-unread>The content",
+        ],
+    );
+}
+
+#[tokio::test]
+async fn shows_a_change_although_an_old_commit_is_malformed() {
+    let mut source = Source::new("sha1");
+    let malformed = source
+        .git(&["cat-file", "commit", "HEAD"])
+        .replace("author eve ", "author ");
+    fs::write(source.folder.path().join("commit"), malformed).unwrap();
+    source.git(&[
+        "update-ref",
+        "HEAD",
+        &source.git(&["hash-object", "-w", "--literally", "-t", "commit", "commit"]),
+    ]);
+    source.commit("two", &[("a", "a\n")]);
+    source.range.old = source.range.new.clone();
+    source.commit("three", &[("b", "text\n")]);
+    assert_shows(
+        &source.page().await,
+        &["1 file", ">text<", "commits may be missing"],
+    );
+}
+
+#[tokio::test]
+async fn shows_only_the_log_with_the_signed_digest() {
+    let source = Source::new("sha256");
+    for (signed, is_shown) in [("assert a\n", true), ("another log", false)] {
+        let digest = Digest::of(signed.as_bytes());
+        source.git(&["update-ref", &format!("{LOGS}{digest}"), ":a_test.py"]);
+        let query = source
+            .range
+            .query()
+            .with("format", "sha256")
+            .with("digest", digest);
+        assert_eq!(load(&source.context, "log", &query).await.is_ok(), is_shown);
+    }
 }

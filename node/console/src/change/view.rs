@@ -60,16 +60,23 @@ impl Change {
             comparison.files()
         )?;
         let mut concerns = concerns(&comparison, &changed);
-        if lost > 0 {
-            concerns.push(html! { "It lacks " (counted(lost, "commit")) " of the head with which it is compared." });
+        if comparison.repository.is_shallow() {
+            concerns.push(html! { "The console could not fetch the whole history, so commits may be missing here." });
+        } else {
+            if lost > 0 {
+                concerns.push(html! { "It lacks " (counted(lost, "commit")) " of the head with which it is compared." });
+            }
+            let transient = comparison.transient_paths(&changed).await?;
+            if let Some(first) = transient.first() {
+                concerns.push(html! { "Its commits add " (counted(transient.len(), "file")) " that the diff does not show, such as " code { (name(first)) } });
+            }
         }
         Ok(Change {
             size: html! { (counted(gained, "commit")) ", " (counted(changed.len(), "file")) ", " (size(&changed)) },
             concerns,
             body: html! {
-                details.commits open[gained <= 5 && listed.iter().any(|it| gained > 1 || it.message != it.subject())] {
+                details.commits open[gained > COMMITS_MAX || gained <= 5 && listed.iter().any(|it| gained > 1 || it.message != it.subject())] {
                     summary { (counted(gained, "commit")) }
-                    @if comparison.repository.is_shallow() { p.warning { "The source is a shallow clone, so commits may be missing here." } }
                     (commits(range, &listed, 0))
                 }
                 @if changed.is_empty() { p.empty { "No file changes." } }
@@ -122,7 +129,11 @@ fn is_test(file: &FileChange) -> bool {
 }
 
 fn anchor(comparison: &Comparison, number: usize) -> String {
-    format!("file-{:.8}-{number}", hex::encode(&comparison.range.new.0))
+    format!(
+        "file-{:.8}-{:.8}-{number}",
+        hex::encode(&comparison.range.old.0),
+        hex::encode(&comparison.range.new.0)
+    )
 }
 
 fn size(files: &[FileChange]) -> Markup {
@@ -135,12 +146,15 @@ pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Markup 
     html! {
         @for it in commits.iter().take(COMMITS_MAX) {
             details.commit {
-                summary { (short_id(&it.id)) " " (quoted(it.subject())) @if it.message != it.subject() { " " span.link { "more" } } }
+                summary { (short_id(&it.id)) " " (quoted(it.subject())) " " span.link { @if it.message == it.subject() { "details" } @else { "message" } } }
                 (free_text("the commit's author", &[("author", &it.author), ("committer", &it.committer), ("message", &it.message)]))
+                @if commits.len() > 1 || skip > 0 {
+                    (loader(&range.query().with("old", &it.parent).with("new", &it.id).at("/git/files"), "Show the diff of this commit", false))
+                }
             }
         }
         @if commits.len() > COMMITS_MAX {
-            (loader(&range.query().with("skip", skip.saturating_add(COMMITS_MAX)).at("/git/commits"), "Show more commits", false))
+            (loader(&range.query().with("skip", skip.saturating_add(COMMITS_MAX)).at("/git/commits"), "Show more commits", true))
         }
     }
 }
@@ -219,7 +233,7 @@ fn fold(
             }
             @match patch {
                 Some(patch) => div.loader {
-                    (lines::table(&patch.hunks))
+                    (rows(patch))
                     @if old.is_some() && new.is_some() && old != new {
                         button type="button" data-load=(query.clone().with("whole", true).at("/git/lines")) { "Show the whole file" }
                     }
@@ -237,10 +251,22 @@ fn fold(
     }
 }
 
+fn rows(patch: &Patch) -> Markup {
+    let is_pointer = patch
+        .hunks
+        .iter()
+        .flatten()
+        .any(|it| it.new == Some(1) && it.text.starts_with(b"version https://git-lfs."));
+    html! {
+        @if is_pointer { p.warning data-unread { "The content of this file is in Git LFS. It is not shown." } }
+        (lines::table(&patch.hunks))
+    }
+}
+
 /// The rows that follow the first `skip`, and the way to the next ones.
 pub(super) fn window(query: &Query, patch: &Patch, skip: usize) -> Markup {
     html! {
-        (lines::table(&patch.hunks))
+        (rows(patch))
         @match patch.rest {
             Rest::Nothing => {}
             Rest::MoreRows => (loader(&query.clone().with("skip", skip + patch.rows()).at("/git/lines"), "Show more lines", true)),

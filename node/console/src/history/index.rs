@@ -11,10 +11,15 @@ use redlatch_terminal::screen::split_cause;
 use redlatch_types::event::{Event, Ground};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
-    AbortReason, ActionClass, EffectOutcomeV1, MissionActV1, MissionChange, MissionDisposition,
-    MissionEventV1, OutcomeKind, RedVerdictV1, SovereignActionIntentV1, WithdrawalV1,
+    AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, MissionActV1, MissionChange,
+    MissionDisposition, MissionEventV1, OutcomeKind, RedVerdictV1, SovereignActionIntentV1,
+    WithdrawalV1,
 };
-use redlatch_types::{Bytes, Canonical, IntentDigest, SubjectId, TransactionId};
+use redlatch_types::{
+    Bytes, Canonical, IntentDigest, LatchNumber, MissionNumber, Refusal, SubjectId, TransactionId,
+};
+
+use crate::html::list;
 
 /// How many characters of a text a row keeps.
 const TEXT_CHARS_MAX: usize = 200;
@@ -47,11 +52,13 @@ pub(crate) enum Outcome {
     Undone,
     #[n(11)]
     NotUndone,
+    #[n(12)]
+    Refused,
 }
 
 impl Outcome {
     /// In the order of the variants.
-    pub(crate) const WORDS: [&str; 12] = [
+    pub(crate) const WORDS: [&str; 13] = [
         "open",
         "done",
         "declined",
@@ -64,6 +71,7 @@ impl Outcome {
         "being_undone",
         "undone",
         "not_undone",
+        "refused",
     ];
 
     pub(crate) fn word(self) -> &'static str {
@@ -99,12 +107,14 @@ pub(crate) struct Action {
     /// The position of the COMMIT, or else of the leaf that ended the intent, or else of its freeze.
     #[n(9)]
     pub(crate) receipt: u64,
-    /// The latch that has ended or undone the action.
+    /// The ground of the stop that has ended or undone the action.
     #[n(10)]
-    pub(crate) latch: Option<u64>,
+    pub(crate) ground: Option<u64>,
     /// The persons who have declined, and why.
     #[n(11)]
     pub(crate) declines: Vec<(SubjectId, String)>,
+    #[n(12)]
+    pub(crate) mission: Option<MissionNumber>,
 }
 
 impl Action {
@@ -115,21 +125,51 @@ impl Action {
         position: u64,
     ) -> Action {
         let (land, what) = (intent.payload.land(), summary::what(&intent.payload));
-        let (what, cause) = split_cause(&what);
+        let (_, cause) = split_cause(&what);
         Action {
             intent: digest,
             frozen_at,
             class: intent.action,
             proposer: intent.proposer_subject_id.clone(),
             realm: intent.payload.resource().realm().to_owned(),
-            what: short(land.map_or(what, |it| it.resource.reference.as_str())),
+            what: short(land.map_or(&headline(&intent.payload), |it| {
+                it.resource.reference.as_str()
+            })),
             commit: land.map(|it| it.new.clone()),
             outcome: Outcome::Open,
             reason: short(cause.unwrap_or_default()),
             receipt: position,
-            latch: None,
+            ground: None,
             declines: Vec::new(),
+            mission: intent
+                .mission_id_optional
+                .as_ref()
+                .and_then(|it| it.number()),
         }
+    }
+
+    /// Whether its commit may be on the branch.
+    pub(crate) fn may_have_landed(&self) -> bool {
+        self.commit.is_some()
+            && matches!(
+                self.outcome,
+                Outcome::Done | Outcome::Unknown | Outcome::BeingUndone | Outcome::NotUndone
+            )
+    }
+}
+
+/// What an action asks for, as a heading. It has no free text.
+pub(crate) fn headline(payload: &ActionPayload) -> String {
+    let what = summary::what(payload);
+    match payload {
+        ActionPayload::ConstitutionAmend(_) => "Amend the constitution".to_owned(),
+        ActionPayload::ModeActivate(_) => format!("Change the mode to {what}"),
+        ActionPayload::ResetFrozen(it) => format!("Reset stop {}", list(&it.grounds)),
+        ActionPayload::Call(it) => format!("Run {}", it.call.action),
+        ActionPayload::GrantChange(_) => format!("Grant: {what}"),
+        ActionPayload::SubjectChange(_) => format!("Subject: {what}"),
+        ActionPayload::KeyChange(_) => format!("Passkey: {what}"),
+        _ => what,
     }
 }
 
@@ -259,9 +299,9 @@ pub(crate) struct Index {
     deadlines: BTreeMap<IntentDigest, u64>,
     #[n(8)]
     state_time: u64,
-    /// The latch that causes the following leaves.
+    /// The stop that causes the following leaves.
     #[n(9)]
-    acting_latch: Option<u64>,
+    acting_ground: Option<u64>,
     /// The change to the organism that causes the following leaves.
     #[n(10)]
     acting_intent: Option<IntentDigest>,
@@ -272,16 +312,31 @@ impl Index {
         self.actions.get(*self.places.get(intent)?)
     }
 
+    fn ground_of(&self, latch: LatchNumber) -> Option<u64> {
+        Some(
+            self.stops
+                .iter()
+                .rfind(|it| it.latch == Some(latch.0))?
+                .ground
+                .number
+                .0,
+        )
+    }
+
     /// Takes the next leaf.
     pub(crate) fn apply(&mut self, position: u64, event: &Event) {
         match event {
             Event::Ticked(_, state_time, _) => {
                 self.state_time = *state_time;
+                // An act of the root has no time. After a recovery, the tick before it is as old as the backup.
+                for stop in &mut self.stops {
+                    stop.at.get_or_insert(*state_time);
+                }
                 self.end_open(*state_time, Outcome::Expired);
             }
             Event::EpochPublished(_) => self.end_open(
                 u64::MAX,
-                self.acting_latch
+                self.acting_ground
                     .map_or(Outcome::Voided, |_| Outcome::Stopped),
             ),
             Event::Frozen(digest, at, intent, _) => {
@@ -293,13 +348,16 @@ impl Index {
                 self.actions.push(action);
             }
             Event::RedLatched(..) | Event::RootActed(..) => {
-                if let Some(mut stop) = Stop::of_leaf(position, event) {
-                    stop.at.get_or_insert(self.state_time);
-                    self.acting_latch = stop.latch;
+                if let Some(stop) = Stop::of_leaf(position, event) {
+                    self.acting_ground = Some(stop.ground.number.0);
+                    // An act of the root begins a new epoch without another leaf.
+                    if stop.latch.is_none() {
+                        self.end_open(u64::MAX, Outcome::Stopped);
+                    }
                     self.stops.push(stop);
                 }
             }
-            Event::LatchCommitting(latch, _) => self.acting_latch = Some(latch.0),
+            Event::LatchCommitting(latch, _) => self.acting_ground = self.ground_of(*latch),
             Event::GroundsReset(grounds) => {
                 for stop in self
                     .stops
@@ -336,31 +394,30 @@ impl Index {
                 let intent = marker.intent_digest;
                 let action = self.actions.get_mut(*self.places.get(&intent)?)?;
                 self.transactions.insert(marker.transaction_id, intent);
-                // A change to the organism may take effect much later.
-                let deadline = if action.class.is_external() {
-                    marker.effect_deadline
-                } else {
-                    u64::MAX
-                };
-                self.deadlines.insert(intent, deadline);
+                self.deadlines.insert(intent, marker.effect_deadline);
                 action
             }
             Event::Withdrawn(intent, origin) => {
                 let reason = WithdrawalV1::from_canonical(&origin.payload.0).ok()?.reason;
-                // A proposer withdraws what a stop has ended.
-                self.action(intent)
-                    .filter(|it| it.outcome != Outcome::Stopped)?;
-                self.end(*intent, Outcome::Withdrawn, reason.as_str())?
+                // No leaf records a refusal, but the tools withdraw with its code.
+                let code = reason
+                    .as_str()
+                    .trim_start_matches("refused: ")
+                    .split([':', ' '])
+                    .next()?;
+                let outcome = match code.parse() {
+                    Ok(Refusal::RedLatched | Refusal::Frozen) if self.acting_ground.is_some() => {
+                        Outcome::Stopped
+                    }
+                    Ok(_) => Outcome::Refused,
+                    Err(_) => Outcome::Withdrawn,
+                };
+                self.prevent(*intent, outcome, reason.as_str())?
             }
             Event::Declined(intent, _, reason) => {
                 self.end(*intent, Outcome::Declined, reason.as_str())?
             }
-            Event::Voided(intent, _) => {
-                // A reset voids what its stop has ended.
-                self.action(intent)
-                    .filter(|it| it.outcome != Outcome::Stopped)?;
-                self.end(*intent, Outcome::Voided, "")?
-            }
+            Event::Voided(intent, _) => self.prevent(*intent, Outcome::Voided, "")?,
             Event::Aborted(_, intent, reason) => {
                 let outcome = match reason {
                     AbortReason::Withdrawn => Outcome::Withdrawn,
@@ -370,7 +427,7 @@ impl Index {
                         Outcome::Voided
                     }
                 };
-                self.end(*intent, outcome, "")?
+                self.prevent(*intent, outcome, "")?
             }
             _ => return None,
         };
@@ -382,7 +439,7 @@ impl Index {
     fn apply_to_effect(&mut self, event: &Event) -> Option<()> {
         match event {
             Event::Activated(id, ..) => {
-                (self.acting_latch, self.acting_intent) = (None, self.transactions.remove(id));
+                (self.acting_ground, self.acting_intent) = (None, self.transactions.remove(id));
                 self.end(self.acting_intent?, Outcome::Done, "")?;
             }
             Event::EffectClaimed(id, ..) => {
@@ -390,7 +447,7 @@ impl Index {
             }
             Event::EffectWithheld(id, _) => {
                 let intent = self.transactions.remove(id)?;
-                self.end(intent, Outcome::Stopped, "")?;
+                self.prevent(intent, Outcome::Stopped, "")?;
             }
             Event::RollbackOrdered(order) => {
                 // From now on only the rollback's outcome counts, also if the effect's own comes late.
@@ -398,7 +455,7 @@ impl Index {
                 self.transactions
                     .insert(order.transaction_id, order.intent_digest);
                 self.end(order.intent_digest, Outcome::BeingUndone, "")?
-                    .latch = Some(order.latch_epoch.0);
+                    .ground = self.ground_of(order.latch_epoch);
             }
             Event::EffectReported(id, kind, _, envelope) => {
                 let detail = EffectOutcomeV1::from_canonical(&envelope.body.0)
@@ -440,12 +497,31 @@ impl Index {
         .map(drop)
     }
 
+    /// Ends an intent without its effect. The first cause counts, because later leaves only clear up.
+    fn prevent(
+        &mut self,
+        intent: IntentDigest,
+        outcome: Outcome,
+        reason: &str,
+    ) -> Option<&mut Action> {
+        let earlier = self.action(&intent)?.outcome;
+        self.end(
+            intent,
+            if earlier == Outcome::Open {
+                outcome
+            } else {
+                earlier
+            },
+            reason,
+        )
+    }
+
     fn end(&mut self, intent: IntentDigest, outcome: Outcome, reason: &str) -> Option<&mut Action> {
         self.deadlines.remove(&intent);
         let action = self.actions.get_mut(*self.places.get(&intent)?)?;
         action.outcome = outcome;
         if outcome == Outcome::Stopped {
-            action.latch = action.latch.or(self.acting_latch);
+            action.ground = action.ground.or(self.acting_ground);
         }
         if !reason.is_empty() {
             action.reason = short(reason);

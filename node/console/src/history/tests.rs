@@ -55,7 +55,7 @@ fn follows_actions_through_a_stop_its_rollback_and_its_reset() {
     );
     let Index { actions, stops, .. } = index(&world);
     assert_eq!(
-        Vec::from_iter(actions.iter().map(|it| it.latch)),
+        Vec::from_iter(actions.iter().map(|it| it.ground)),
         [Some(1), Some(1), None]
     );
     assert_eq!(stops[0].reset, Some((actions[2].intent, world.now())));
@@ -152,4 +152,21 @@ fn forgets_a_damaged_file_and_the_rows_of_another_journal() {
     assert!(history.take(history.size, b"a leaf of a later build") && history.has_gaps);
     history.save(&path);
     assert_eq!(History::load(&path).size, 0);
+}
+
+#[test]
+fn tells_a_change_of_the_rules_from_an_act_of_the_root() {
+    let mut world = World::new();
+    let committed = world.freeze_landing(MAIN, 0, 1);
+    let (id, marker) = world.commit(committed);
+    world.make_change(revoke(&world, "other"));
+    world.apply(world.claim(id, marker));
+    world.freeze_landing("refs/heads/other", 0, 2);
+    world.ok(sealed_root_act(&world, &next_root_act(&world), ROOT));
+    world.tick(world.now() + 5);
+    assert_eq!(
+        outcomes(&world),
+        [Outcome::Voided, Outcome::Done, Outcome::Stopped]
+    );
+    assert_eq!(index(&world).stops[0].at, Some(world.now()));
 }

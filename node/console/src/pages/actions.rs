@@ -58,8 +58,9 @@ impl Subjects {
         html! {
             span.title { (console_link(context, &format!("/intents/{}", action.intent), text)) }
             span.about {
-                (spaced(action.class)) " in " (plain(&action.realm))
-                @if commit.is_some() { " on " (branch(&action.what)) }
+                @if commit.is_some() { "landing on " (branch(&action.what)) " in " (plain(&action.realm)) }
+                @else if action.class.is_external() { (spaced(action.class)) " in " (plain(&action.realm)) }
+                @else { "change of the organism" }
                 @if !action.reason.is_empty() { " · " (quoted_title(&action.reason)) }
             }
         }

@@ -13,7 +13,7 @@ use axum::response::Response;
 use http::Uri;
 use maud::{Markup, html};
 use redlatch_client::Failure;
-use redlatch_journal::summary::{summary, what};
+use redlatch_journal::summary::summary;
 use redlatch_terminal::screen;
 use redlatch_types::IntentDigest;
 use redlatch_types::records::{ActionPayload, RollbackPlan, SovereignActionIntentV1};
@@ -23,6 +23,7 @@ use super::bar;
 use crate::ConsoleContext;
 use crate::change::compare::Range;
 use crate::change::view::Change;
+use crate::history::index::headline;
 use crate::html::{fact, free_text, plain, quoted_title, row, sentence, short_id, spaced};
 use crate::page::{json_problem, or_failure, page, update};
 use crate::request::{Context, Query, complete, parse};
@@ -31,7 +32,7 @@ use standing::Standing;
 /// What an intent asks for. It stays the same while the page is open.
 #[derive(Default)]
 struct Content {
-    /// The heading, if the action has a better one than its summary.
+    /// The heading, if the action has a better one than its headline.
     title: Option<Markup>,
     /// Ends the line below the heading.
     about: Markup,
@@ -85,7 +86,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
         @if standing.is_open() { (bar::reason("decline-reason", "If you decline: why?")) (bar::no("decline", "Decline")) (bar::yes("approve", "Approve")) }
     };
     let body = html! {
-        h1.asked { (content.title.unwrap_or_else(|| sentence(screen::split_cause(&what(&intent.payload)).0))) }
+        h1 { (content.title.unwrap_or_else(|| sentence(&headline(&intent.payload)))) }
         p.byline {
             (standing.state()) " " strong { (plain(&intent.proposer_subject_id)) } " proposes " (content.about) " · " (intent.risk) " risk"
             @if let Some(mission) = intent.mission_id_optional.as_ref().and_then(|it| it.number()) {

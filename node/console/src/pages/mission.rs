@@ -12,9 +12,10 @@ use redlatch_client::mission::facts::MissionFacts;
 use redlatch_client::mission::question::current_branch;
 use redlatch_client::mission::show::next_step;
 use redlatch_client::mission::timeline::Timeline;
+use redlatch_types::MissionNumber;
 use redlatch_types::records::MissionChange;
 
-use super::actions::{branch, state};
+use super::actions::{branch, gaps, state};
 use super::bar;
 use super::missions::awaited;
 use crate::ConsoleContext;
@@ -87,7 +88,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
     let rules = client.in_force().await?;
     let next = facts.as_ref().map(|it| next_step(it, &rules)).transpose()?;
     let reading = facts.as_ref().map(read).transpose()?;
-    let (delivery, mut concerns) = delivery(context, &timeline).await;
+    let (delivery, mut concerns) = delivery(context, number, &timeline).await;
     concerns.splice(0..0, setbacks(&timeline, next.as_ref()));
     let head = facts.as_ref().map_or(0, |it| it.state.head);
     let is_incomplete = (timeline.entries.len() as u64) < head;
@@ -167,7 +168,11 @@ fn question(next: &NextStep) -> Markup {
 }
 
 /// The whole diff of the mission, and what deserves a closer look in it.
-async fn delivery(context: &ConsoleContext, timeline: &Timeline) -> (Markup, Vec<Markup>) {
+async fn delivery(
+    context: &ConsoleContext,
+    number: MissionNumber,
+    timeline: &Timeline,
+) -> (Markup, Vec<Markup>) {
     let (mut parts, mut concerns) = (Vec::new(), Vec::new());
     for (range, is_voided) in timeline::ranges(timeline::landings(timeline)) {
         let change = Change::of(context, &range).await;
@@ -184,9 +189,25 @@ async fn delivery(context: &ConsoleContext, timeline: &Timeline) -> (Markup, Vec
             (change.body)
         });
     }
+    let history = context.history.read();
+    let uncounted = history
+        .index
+        .actions
+        .iter()
+        .filter(|it| it.mission == Some(number) && it.may_have_landed());
+    for action in uncounted.filter(|action| {
+        timeline
+            .entries
+            .iter()
+            .all(|it| it.change != MissionChange::Landed(action.intent))
+    }) {
+        let link = html! { a href={ "/intents/" (action.intent) } { "A landing" } };
+        concerns.push(html! { span data-unread { (link) " proves no step, and is not in the diff below: " (state(action.outcome.word())) } });
+    }
     let shown = html! {
         section #delivery {
             h2 { "What it has landed" }
+            (gaps(context, &history))
             @if parts.is_empty() { p.quiet { "Nothing." } }
             @for part in parts { (part) }
         }

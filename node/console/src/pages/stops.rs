@@ -80,10 +80,17 @@ fn progress(view: &LiveView) -> Markup {
         @if let Some(View::Seen(hold)) = &view.held {
             @for scope in &hold.held { p.alarm { "The actuator blocks " (sentence(scope)) "." } }
         }
-        @for it in view.status.rollbacks.iter().filter(|it| it.state != "done") {
-            p.alarm { code { (plain(&it.resource)) } " is closed. Its rollback: " (spaced(&it.state)) "." }
-        }
+        @for line in open_rollbacks(view) { p.alarm { (line) } }
     }
+}
+
+/// One line for each rollback that is not done.
+pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Markup> {
+    let open = view.status.rollbacks.iter().filter(|it| it.state != "done");
+    open.map(|it| html! {
+        "The rollback on " code { (plain(&it.resource)) } " is not done: " (spaced(&it.state)) "."
+        @if it.state == "ordered" { " A gate with hooks needs " code { "redlatch gate watch" } " for it." }
+    })
 }
 
 fn author(view: &LiveView, stop: &Stop) -> Markup {
@@ -113,7 +120,7 @@ pub(super) fn card(
             .actions
             .iter()
             .rev()
-            .filter(|it| it.latch.is_some() && it.latch == stop.latch),
+            .filter(|it| it.ground == Some(stop.ground.number.0)),
     );
     hit.sort_by_key(|it| it.outcome == Outcome::Stopped);
     let listed = Vec::from_iter(hit.iter().copied().take(ACTIONS_MAX).cloned());

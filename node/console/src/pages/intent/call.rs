@@ -22,9 +22,9 @@ pub(super) async fn content(
             if it
                 .inputs
                 .iter()
-                .any(|it| matches!(it, InputPreview::Unreadable)) =>
+                .any(|it| matches!(it, InputPreview::Unreadable(_))) =>
         {
-            Some("An input is binary or too large, so this page shows only its digest.")
+            Some("This page shows only the digest of an input.")
         }
         Ok(_) => None,
     };
@@ -47,7 +47,7 @@ pub(super) async fn content(
         }
     };
     Content {
-        title: Some(html! { "Run " (plain(&call.action)) }),
+        title: None,
         about: html! { "a guarded call on " code { (plain(&resource.path)) } " in " strong { (plain(&resource.realm)) } },
         concerns: Vec::from_iter(concern.map(|it| html! { (it) })),
         checks: None,
@@ -61,7 +61,8 @@ fn input(input: &CallInputV1, preview: Option<&InputPreview>, proposer: &Subject
         @match preview {
             Some(InputPreview::Text(text)) => (listing(proposer.as_str(), text)),
             Some(InputPreview::Output(text)) => { ". An earlier call has made it, and printed:" (listing("that call", text)) }
-            Some(InputPreview::Unreadable) | None => {}
+            Some(InputPreview::Unreadable(why)) => { ". Not shown: " (plain(why)) }
+            None => {}
         }
     }
 }

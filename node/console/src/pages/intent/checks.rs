@@ -4,6 +4,7 @@ use futures::future::join_all;
 use maud::{Markup, html};
 use redlatch_client::Client;
 use redlatch_client::in_force::InForce;
+use redlatch_gate::push::EVIDENCE;
 use redlatch_types::records::{ActorKind, GateReceiptV1, LandPayload, SovereignActionIntentV1};
 use redlatch_types::{Canonical, Digest, Envelope, SubjectId};
 
@@ -50,7 +51,7 @@ impl Run {
     fn line(&self, land: &LandPayload) -> Markup {
         let (receipt, found) = (&self.receipt, &self.receipt.verdict_and_findings);
         let summary = html! {
-            @if self.runner.is_some() { (state(found.verdict.word())) } @else { (badge(Tone::Doubt, "unknown signer")) }
+            @if self.runner.is_some() { (state(found.verdict.word())) } @else { (badge(Tone::Doubt, "signed by no current runner")) }
             " " strong { (plain(&receipt.gate_id)) } " " code { (plain(&receipt.command)) } " "
             span.quiet {
                 (found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000)) " s"
@@ -59,7 +60,12 @@ impl Run {
             @if !self.has_passed() { @for it in &found.findings { " " (quoted(it.as_str())) } }
         };
         match receipt.check_optional {
-            Some(_) => change::log(&land.resource.repository, &found.log_digest, summary),
+            Some(_) => change::log(
+                &land.resource.repository,
+                &hex::encode(&land.new.0),
+                &found.log_digest,
+                summary,
+            ),
             None => {
                 html! { div { (summary) span.quiet { " · no named check; the runner has the log" } } }
             }
@@ -95,7 +101,8 @@ pub(super) async fn content(
         .evidence
         .iter()
         .filter(|digest| files.iter().all(|it| Digest::of(it) != **digest));
-    let others = join_all(others.filter_map(|it| Some(comparison?.repository.evidence(it)))).await;
+    let others =
+        join_all(others.filter_map(|it| Some(comparison?.repository.stored(EVIDENCE, it)))).await;
     files.extend(others.into_iter().flatten());
     let mut content = of_files(intent, land, rules, &files);
     if !is_complete {
@@ -136,16 +143,17 @@ fn of_files(
         .iter()
         .any(|it| it.has_passed() && it.runner.is_some())
     {
-        concerns.push(html! { "The console has found no passed check of this commit." });
+        concerns
+            .push(html! { "The console cannot confirm that a check of this commit has passed." });
     }
     let checks = html! {
         div #checks {
             @for it in bound.iter().chain(others.iter().filter(|it| !it.has_passed())) { (it.line(land)) }
             @for it in &intent.waived_checks { div { (badge(Tone::Bad, "waived")) " " strong { (plain(it)) } } }
             @for digest in intent.evidence.iter().filter(|digest| bound.iter().all(|it| it.digest != **digest)) {
-                div.quiet { "Evidence " (short_id(digest)) " is no runner's receipt for this commit, or cannot be fetched." }
+                div.quiet { "Evidence " (short_id(digest)) " is no runner's receipt for this commit, or the repository no longer has it." }
             }
-            @if intent.evidence.is_empty() { span.quiet { "The intent names no evidence." } }
+            @if intent.evidence.is_empty() && intent.waived_checks.is_empty() { span.quiet { "The intent names no evidence." } }
         }
     };
     Content {

@@ -13,8 +13,8 @@ use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 use super::Content;
 use crate::change::lines::before_and_after;
-use crate::html::{free_text, list, plain, quoted, sentence, spaced, table};
-use crate::pages::stops;
+use crate::html::{free_text, is_time, list, plain, quoted, sentence, table};
+use crate::pages::{actions, stops};
 use crate::{ConsoleContext, reopen};
 
 /// Terms that differ in every amendment, and say nothing about it. The signed text below the table has them.
@@ -32,35 +32,23 @@ pub(super) fn content(
         intent.action.is_external() || intent.autonomy_epoch == rules.epoch.autonomy_epoch;
     let (before, after) = sides(&intent.payload, rules);
     let rows = changed(&before, &after);
-    let (title, body) = match &intent.payload {
-        ActionPayload::ResetFrozen(it) => (
-            Some(html! { "Reset stop " (list(&it.grounds)) }),
-            reset(context, intent, it),
-        ),
-        payload => (
-            title(payload),
-            html! {
-                (evidence(context, payload))
-                @if !knows_before { p.quiet { "The rules have changed since this was proposed, so the page shows only its own terms." } }
-                @else if !rows.is_empty() { div #rules { (table(["Term", "Before", "After"], rows.into_iter().map(cells))) } }
-            },
-        ),
+    let body = html! {
+        @if let ActionPayload::ResetFrozen(it) = &intent.payload { (reset(context, intent, it)) }
+        @else if !knows_before { p.quiet { "The rules have changed since this was proposed, so the page shows only its own terms." } }
+        @else if !rows.is_empty() { div #rules { (table(["Term", "Before", "After"], rows.into_iter().map(cells))) } }
+        (evidence(context, &intent.payload))
     };
-    let about =
-        html! { (spaced(intent.action)) " on " code { (plain(intent.payload.resource())) } };
+    let (view, is_open_reset) = (
+        context.live(),
+        knows_before && matches!(intent.payload, ActionPayload::ResetFrozen(_)),
+    );
     Content {
-        title,
-        about,
+        about: html! { "a change of " code { (plain(intent.payload.resource())) } },
+        concerns: stops::open_rollbacks(&view)
+            .filter(|_| is_open_reset)
+            .collect(),
         body,
         ..Content::default()
-    }
-}
-
-fn title(payload: &ActionPayload) -> Option<Markup> {
-    match payload {
-        ActionPayload::ConstitutionAmend(_) => Some(html! { "Amend the constitution" }),
-        ActionPayload::ModeActivate(it) => Some(html! { "Change the mode to " (it.mode) }),
-        _ => None,
     }
 }
 
@@ -72,10 +60,11 @@ fn reset(
     let (view, history) = (context.live(), context.history.read());
     html! {
         (free_text(intent.proposer_subject_id.as_str(), &[("cause", reset.cause.as_str())]))
+        (actions::gaps(context, &history))
         @for number in &reset.grounds {
             @match history.index.stops.iter().chain(&view.stops).find(|it| it.ground.number == *number) {
                 Some(stop) => (stops::card(context, &view, &history.index, stop)),
-                None => p.warning { "The console has not read stop " (number) " yet. Load the page again." },
+                None => p.warning data-unread { "The console has not read stop " (number) " yet. Load the page again." },
             }
         }
     }
@@ -99,7 +88,11 @@ fn evidence(context: &ConsoleContext, payload: &ActionPayload) -> Markup {
 
 fn cells((name, before, after): (&str, Option<&str>, Option<&str>)) -> [Markup; 3] {
     let [old, new] = before_and_after(before.unwrap_or_default(), after.unwrap_or_default());
-    let cell = |value: Option<&str>, class, text| html! { @if value.is_some() { code.(class) { (text) } } @else { span.quiet { "none" } } };
+    let cell = |value: Option<&str>, class, text| match value {
+        Some(value) if is_time(value) => html! { span.(class) { (sentence(value)) } },
+        Some(_) => html! { code.(class) { (text) } },
+        None => html! { span.quiet { "none" } },
+    };
     [
         html! { (plain(name)) },
         cell(before, "removed", old),
@@ -142,6 +135,9 @@ fn terms(payload: &ActionPayload) -> Terms {
         .filter(|(name, _)| !CHAINING.contains(name))
         .map(|(name, value)| match name.strip_prefix("  ") {
             Some(name) => (format!("{parent}: {name}"), value),
+            None if parent.starts_with("verifier ") && name != "verifier" => {
+                (format!("{parent}: {name}"), value)
+            }
             None => {
                 parent = format!("{name} {value}");
                 (name.to_owned(), value)
@@ -212,7 +208,19 @@ fn subject_sides(change: &SubjectPayload, rules: &InForce) -> Option<(Terms, Ter
             .cloned()
     };
     let (name, after) = match change {
-        SubjectPayload::Rotate(it) => (&it.subject_id, Some(it.clone())),
+        SubjectPayload::Rotate(it) => {
+            let admission_optional = it
+                .admission_optional
+                .clone()
+                .or(find(&it.subject_id)?.admission_optional);
+            (
+                &it.subject_id,
+                Some(ClientIdentityV1 {
+                    admission_optional,
+                    ..it.clone()
+                }),
+            )
+        }
         SubjectPayload::Revoke(name) => (name, None),
         SubjectPayload::Rescope(name, scopes) => (
             name,
@@ -255,10 +263,24 @@ fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
         )
     };
     let pairs = match change {
-        GrantPayload::Promote(it) => vec![(
-            it.replaces_optional.as_ref().and_then(find),
-            Some(it.grant.clone()),
-        )],
+        GrantPayload::Promote(it) => {
+            // The new grant inherits what the old one has used.
+            let replaced = rules
+                .grants
+                .iter()
+                .find(|(old, _)| Some(old.id()) == it.replaces_optional);
+            let budget = it
+                .grant
+                .budget
+                .saturating_sub(replaced.map_or(0, |(_, used)| *used));
+            vec![(
+                it.replaces_optional.as_ref().and_then(find),
+                Some(AutonomyGrantV1 {
+                    budget,
+                    ..it.grant.clone()
+                }),
+            )]
+        }
         GrantPayload::Demote(id, tier) => vec![with_tier(id, *tier)],
         GrantPayload::Restore(it) => it
             .grants

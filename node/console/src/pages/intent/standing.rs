@@ -162,6 +162,9 @@ impl<'a> Standing<'a> {
         html! {
             div #objections {
                 @if has_concerns || !items.0.is_empty() { h2 { "What speaks against it" } }
+                @else if self.is_undecided() && opinions.iter().filter(|it| it.verdict.is_ok()).count() < self.seats.len() {
+                    p.quiet { @if opinions.is_empty() { "No" } @else { "Not every" } " verifier has judged this so far." }
+                }
                 @else if self.is_undecided() { p.good { "No check, verifier or person has objected." } }
                 @if !items.0.is_empty() { ul { (items) } }
             }

@@ -4,14 +4,14 @@ use maud::{Markup, html};
 use redlatch_client::mission::show::position;
 use redlatch_client::mission::timeline::{Evidence, Timeline};
 use redlatch_types::MissionNumber;
-use redlatch_types::records::MissionChange;
+use redlatch_types::records::{GateVerdict, MissionChange};
 
 use crate::ConsoleContext;
 use crate::change::{self, compare::Range};
 use crate::html::{plain, quoted, short_id, table, time};
 use crate::pages::actions::{branch, state};
 
-/// Steps and branches. A step that a runner has verified shows its latest evidence.
+/// Steps and branches. A step shows its latest evidence.
 pub(super) fn steps(timeline: &Timeline) -> Markup {
     let report = &timeline.report;
     let rows = (1..).zip(report.steps.iter().chain(&report.branches)).map(|(number, it)| {
@@ -84,13 +84,19 @@ fn evidence(evidence: &Evidence) -> Markup {
             receipt,
         } => {
             let found = &receipt.verdict_and_findings;
+            // One finding only says how to get the log.
+            let failures = found.findings.iter().filter(|it| {
+                found.verdict != GateVerdict::Passed
+                    && !it.as_str().ends_with(&found.log_digest.to_string())
+            });
             change::log(
                 repository,
+                commit.as_deref().unwrap_or_default(),
                 &found.log_digest,
                 html! {
                     code { (plain(&receipt.command)) } " " (found.verdict)
                     @if let Some(commit) = commit { " on " (short_id(commit)) }
-                    @for it in &found.findings { " " (quoted(it.as_str())) }
+                    @for it in failures { " " (quoted(it.as_str())) }
                 },
             )
         }
