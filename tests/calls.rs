@@ -5,13 +5,20 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use redlatch_client::{Client, ClientConfig};
+use redlatch_link::transport::Dialer;
+use redlatch_link::{PeerIdentity, Role};
+use redlatch_proto::v1::InputRequest;
+use redlatch_proto::v1::effector_client::EffectorClient;
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
 use redlatch_tests::process::{Answer, Process, command, page};
 use redlatch_tests::steps::Failpoints;
 use redlatch_tests::{binary, eventually};
+use redlatch_types::Digest;
 use rustix::process::Signal;
 use serde_json::Value;
+use tokio::runtime::Runtime;
 
 const USAGE: i32 = 2;
 const REFUSED: i32 = 3;
@@ -253,6 +260,7 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
         "run the action deploy",
         "argument: word = one",
         "input: file, 8 bytes",
+        "| approved",
         "SHA-256 of \"./run.sh\"",
     ];
     ops.organism
@@ -299,9 +307,44 @@ fn persons_approve_the_exact_call_and_the_agent_gets_the_masked_output() {
     ops.organism
         .land(&ops.organism.commit("a"), LAND_TIMEOUT_S)
         .assert_exit(0, &[]);
+    another_agent_reads_no_input(&ops);
     bad_calls_are_refused(&ops);
     a_changed_input_or_definition_does_not_start(&mut ops, &call);
     failures_are_told_apart(&ops);
+}
+
+fn another_agent_reads_no_input(ops: &Ops) {
+    let config = ClientConfig::read(
+        &ops.organism
+            .organism_folder()
+            .join("clients/sam/client.toml"),
+    );
+    let asking = async {
+        let client = Client::open(config.expect("valid")).expect("a client");
+        // This call learns the effector's key.
+        client.actions().await.expect("a list");
+        let rules = client.in_force().await.expect("the rules");
+        let address = rules
+            .effector_address(&redlatch_kit::id("ops"))
+            .expect("an address");
+        let peer = PeerIdentity::new(client.genesis.organism_id(), Role::Gate, "effector")
+            .expect("a name");
+        let link = Dialer::new(client.credentials().clone())
+            .channel(address, &peer)
+            .expect("a link");
+        let request = InputRequest {
+            caller: "agent".to_owned(),
+            digest: Digest::of(b"approved").0.to_vec(),
+        };
+        EffectorClient::with_interceptor(link.channel(), link.interceptor())
+            .input(request)
+            .await
+    };
+    let refused = Runtime::new()
+        .expect("a runtime")
+        .block_on(asking)
+        .expect_err("denied");
+    assert!(refused.message().contains("only persons"), "{refused}");
 }
 
 fn bad_calls_are_refused(ops: &Ops) {
@@ -336,6 +379,11 @@ fn a_changed_input_or_definition_does_not_start(ops: &mut Ops, call: &str) {
     ops.start();
     ops.wait(&intent)
         .assert_exit(REFUSED, &["not started", "the input file"]);
+    let shown = ops.organism.approve("deputy", &intent).err;
+    assert!(
+        shown.contains("an input has changed") && !shown.contains("| changed"),
+        "{shown}"
+    );
 
     let intent = ops.propose("plain --arg word=two");
     ops.write("actions/run.sh", &format!("{SCRIPT}true\n"));

@@ -368,8 +368,10 @@ impl Story {
             let complete = latches.iter().all(|it| it["acknowledged_at"].is_string());
             (open.is_empty() && complete && !latches.is_empty()).then_some(())
         });
+        page.wait_for_text("#live", "By anna");
         self.types("olga", "redlatch propose reset --cause \"a drill\"");
-        self.anna_approves(page);
+        self.anna_approves_if(page, "the first drill");
+        page.wait_for_text("#strip", "Running");
         eventually("nothing is stopped", STEP_TIMEOUT, || {
             (self.machines["olga"].run("redlatch status").code == Some(0)).then_some(())
         });

@@ -436,6 +436,9 @@ impl Story {
             (status["history"] == "1" && status["stop_path_proven"] == true && is_complete)
                 .then_some(())
         });
+        page.open(&format!("{CONSOLE}/stops"));
+        page.wait_for_text("#live", "the holder of the root key");
+        page.wait_for_text("#ended", "the first drill");
         self.decide(page, "redlatch propose reset --cause recovered");
         self.decide(page, &format!("redlatch propose grant restore {FILES}"));
         self.await_quorum_key();

@@ -124,7 +124,7 @@ impl SharedHistory {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut History) -> T) -> T {
+    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut History) -> T) -> T {
         change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner))
     }
 

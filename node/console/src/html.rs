@@ -1,9 +1,12 @@
 //! How values appear on every page: names, ids, times, and the texts of others.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use redlatch_client::{Failure, escape};
 use redlatch_link::world;
 use redlatch_model::view::shorten;
+use redlatch_types::records::RedScope;
 use redlatch_types::time::rfc3339;
 
 /// How many digits of an id are shown.
@@ -49,6 +52,15 @@ pub(crate) fn spaced(word: impl ToString) -> String {
 /// Names with commas between them.
 pub(crate) fn list<T: ToString>(values: impl IntoIterator<Item = T>) -> String {
     Vec::from_iter(values.into_iter().map(plain)).join(", ")
+}
+
+/// What stops cover, in a few words.
+pub(crate) fn scopes<'a>(scopes: impl IntoIterator<Item = &'a RedScope>) -> String {
+    let scopes = BTreeSet::from_iter(scopes);
+    match scopes.get(&RedScope::Everything) {
+        Some(everything) => everything.to_string(),
+        None => list(scopes.iter().map(|it| it.to_string().replacen(':', " ", 1))),
+    }
 }
 
 /// For example `1 file` or `2 files`.

@@ -227,11 +227,13 @@ impl Reader {
         };
         // After a recovery, the number of a ground may mean another stop.
         view.stops.clear();
+        // Both would refuse a person. Behind a firewall they would look silent for ever.
+        let may_ask = [!client.certificate().0.starts_with("client/"); 2];
         Ok(Reader {
             client,
             opened_at: Monotonic::now(),
             rules: Arc::new(in_force),
-            may_ask: [true; 2],
+            may_ask,
             parties_asked_at: None,
         })
     }

@@ -4,8 +4,6 @@
 //! the address in the strip again and again, and replaces each element of the page that has the id of one in the answer.
 //! The text that a person signs is never such an element.
 
-use std::collections::BTreeSet;
-
 use axum::Router;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
@@ -16,7 +14,7 @@ use redlatch_client::{Failure, escape};
 use redlatch_link::exit::ExitCode;
 
 use super::ConsoleContext;
-use super::html::{Tone, list, plain, problem, sentence};
+use super::html::{Tone, plain, problem, scopes, sentence};
 use super::live::{Condition, LiveView};
 
 /// Name, type and content of each file at `/assets/NAME`.
@@ -127,10 +125,12 @@ fn strip(view: &LiveView, live: &str) -> Markup {
             "/organism",
             "no leader or no majority, so nothing can be decided".to_owned(),
         ),
-        Condition::Stopped => {
-            let scopes = BTreeSet::from_iter(view.stops.iter().flat_map(|it| &it.ground.scopes));
-            (Tone::Bad, "Stopped", "/stops", list(scopes))
-        }
+        Condition::Stopped => (
+            Tone::Bad,
+            "Stopped",
+            "/stops",
+            scopes(view.stops.iter().flat_map(|it| &it.ground.scopes)),
+        ),
         Condition::Unknown => {
             let why = view
                 .problem

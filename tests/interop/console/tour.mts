@@ -71,8 +71,11 @@ async function rules() {
   await approve((await tool("propose constitution ../constitution.toml")).intent);
   await page.goto(start);
   await sees("main", "Nothing waits for you.");
-  await tool("propose check test --path tox.ini --time-limit 600 --command", `${process.env.CHECK} --failfast`);
-  await follow("[data-waiting] a");
+  const { intent } = await tool(
+    "propose check test --path tox.ini --time-limit 600 --command",
+    `${process.env.CHECK} --failfast`,
+  );
+  await follow(`[data-waiting="${intent}"] a`);
   await sees("#rules", "command", "unittest --failfast", "1800", "600", "tox.ini");
   await inspect("rules");
   await approve(shownIntent());
@@ -227,11 +230,12 @@ async function stop(landing: string) {
     timeStyle: "short",
   });
   await sees(".stop time", local);
+  await sees("#way-back", "Propose the reset");
   await inspect("stop");
   await use("#red > summary");
   await use("#red-reason", `A drill${HOSTILE}`);
   await sees("#stop-outcome", "RED 2 stops everything");
-  await sees("#way-back", "Stop 2");
+  await sees("#way-back", "Stop 2", "Propose the reset");
   await use("#cause", `The server has a queue now${HOSTILE}`);
   await sees("#problem", "Another stop");
   await reach("#choice-2");

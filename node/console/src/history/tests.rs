@@ -1,7 +1,7 @@
 //! Tests of the history on leaves that the real journal code has written.
 
 use redlatch_kit::*;
-use redlatch_types::records::{OutcomeKind, RedScope};
+use redlatch_types::records::{OutcomeKind, RedScope, Text, WithdrawalV1};
 
 use super::index::{Outcome, Search};
 use super::*;
@@ -169,4 +169,25 @@ fn tells_a_change_of_the_rules_from_an_act_of_the_root() {
         [Outcome::Voided, Outcome::Done, Outcome::Stopped]
     );
     assert_eq!(index(&world).stops[0].at, Some(world.now()));
+}
+
+#[test]
+fn a_withdrawal_with_a_refusal_code_is_a_refusal() {
+    for (reason, expected) in [
+        ("refused: stale_head: it has moved", Outcome::Refused),
+        ("not expired, only wrong", Outcome::Withdrawn),
+    ] {
+        let mut world = World::new();
+        let intent_digest = world.freeze_landing(MAIN, 0, 1);
+        let Some(Event::Frozen(.., mut origin)) = world.events.last().cloned() else {
+            panic!("no freeze")
+        };
+        origin.payload.0 = WithdrawalV1 {
+            intent_digest,
+            reason: Text::lossy(reason),
+        }
+        .to_canonical();
+        world.events.push(Event::Withdrawn(intent_digest, origin));
+        assert_eq!(outcomes(&world), [expected]);
+    }
 }

@@ -115,3 +115,43 @@ pub(super) async fn receipt(State(context): Context, Path(position): Path<String
     };
     or_failure(&context, complete(fetching))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::index::Action;
+
+    #[tokio::test]
+    async fn older_pages_keep_the_search_and_list_each_action_once() {
+        let mut world = redlatch_kit::World::new();
+        let digest = world.freeze_landing(redlatch_kit::MAIN, 0, 1);
+        let action = |at: u64| Action {
+            realm: format!("r{}", at % 2),
+            ..Action::new(digest, at, &world.intent(digest), at)
+        };
+        let context = crate::tests::context(true, Default::default());
+        context
+            .history
+            .change(|it| it.index.actions = (0..240).map(action).collect());
+        let (mut next, mut listed) = (Some("repository=r1".to_owned()), Vec::new());
+        while let Some(query) = next {
+            let answer = search(&context, Query::of(&format!("/?{query}").parse().unwrap()))
+                .await
+                .unwrap();
+            let bytes = axum::body::to_bytes(answer.into_body(), usize::MAX)
+                .await
+                .unwrap();
+            let page = str::from_utf8(&bytes).unwrap();
+            assert!(page.contains("120 actions") && page.contains("Later events are missing"));
+            listed.extend(
+                page.split(" of leaf ")
+                    .filter_map(|it| it.split('<').next()?.parse::<u64>().ok()),
+            );
+            next = page
+                .split("/history?")
+                .nth(1)
+                .and_then(|it| Some(it.split('"').next()?.replace("&amp;", "&")));
+        }
+        assert_eq!(listed, Vec::from_iter((0..240).rev().step_by(2)));
+    }
+}

@@ -83,7 +83,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     };
     let (text, has_concerns) = (summary(intent, &digest), !content.concerns.is_empty());
     let controls = html! {
-        @if standing.is_open() { (bar::reason("decline-reason", "If you decline: why?")) (bar::no("decline", "Decline")) (bar::yes("approve", "Approve")) }
+        @if standing.is_open() { (bar::reason("decline-reason", "Why decline?")) (bar::no("decline", "Decline")) (bar::yes("approve", "Approve")) }
     };
     let body = html! {
         h1 { (content.title.unwrap_or_else(|| sentence(&headline(&intent.payload)))) }

@@ -241,7 +241,7 @@ fn buttons(next: &str, is_blocked: bool) -> Markup {
     let unblock =
         (is_blocked && next != "advance").then_some(("unblock", "Go on without the branch"));
     html! {
-        (bar::reason("reason", "Why not, or why end it?"))
+        (bar::reason("reason", "If not: why?"))
         details #other-answers {
             summary { "More" }
             div {

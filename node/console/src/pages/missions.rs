@@ -70,7 +70,9 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
             .map(|it| listed(context, &view, it)),
     );
     let history = context.history.read();
-    let ended = history.index.missions.iter().rev().filter_map(|(number, it)| {
+    let ended = history.index.missions.iter().rev()
+.filter(|(number, _)| view.missions.iter().flatten().all(|it| it.summary.mission != **number))
+.filter_map(|(number, it)| {
         let title = html! { (title(context, *number, &it.goal)) span.about { "Mission " (MissionNumber(*number).id()) } };
         Some([title, actions::state(it.end?.word()), html! { (plain(&it.agent)) }, time(*it.times.last()?)])
     });

@@ -11,7 +11,9 @@ use redlatch_types::records::{ActionClass, RedScope};
 
 use super::actions::{self, Subjects};
 use crate::history::index::{Index, Outcome, Stop};
-use crate::html::{Tone, badge, list, plain, quoted, row, sentence, short_id, spaced, time};
+use crate::html::{
+    Tone, badge, list, plain, quoted, row, scopes, sentence, short_id, spaced, time,
+};
 use crate::live::{Condition, LiveView, waits_for_people};
 use crate::page::console_link;
 use crate::{ConsoleContext, reopen};
@@ -53,7 +55,7 @@ pub(super) fn banner(view: &LiveView) -> Markup {
     html! {
         @for stop in &view.stops {
             p.alarm {
-                a href="/stops" { "Stop " (stop.ground.number) } " covers " strong { (sentence(&list(&stop.ground.scopes))) }
+                a href="/stops" { "Stop " (stop.ground.number) } " covers " strong { (sentence(&scopes(&stop.ground.scopes))) }
                 ". By " (author(view, stop)) @if let Some(at) = stop.at { ", " (time(at)) } ": " (quoted(&stop.reason))
             }
         }
@@ -67,9 +69,11 @@ pub(super) fn banner(view: &LiveView) -> Markup {
 
 /// What nodes, sentinel and actuator report beyond the grounds: a stop that is not complete, or not in the journal yet.
 fn progress(view: &LiveView) -> Markup {
-    let lines = view.status.stops.iter().filter(|it| {
-        view.stops.is_empty() || it.starts_with("latch ") && !it.contains("(terminal)")
-    });
+    let lines = view
+        .status
+        .stops
+        .iter()
+        .filter(|it| view.stops.is_empty() || is_pending(it));
     html! {
         @for line in lines { p.alarm { (sentence(line)) } }
         @if let Some(View::Seen(outbox)) = &view.outbox {
@@ -82,6 +86,22 @@ fn progress(view: &LiveView) -> Markup {
         }
         @for line in open_rollbacks(view) { p.alarm { (line) } }
     }
+}
+
+/// Whether a line of the status is about a stop that the actuator has not completed.
+fn is_pending(line: &str) -> bool {
+    line.starts_with("latch ") && !line.contains("(terminal)")
+}
+
+/// The completion of a stop voids all proposals, so a reset must wait for it.
+fn are_complete(view: &LiveView, rules: &InForce) -> bool {
+    let lines = &view.status.stops;
+    let is_listed = |number| {
+        lines
+            .iter()
+            .any(|it| it.starts_with(&format!("freeze {number} ")))
+    };
+    rules.grounds.iter().all(|it| is_listed(it.number)) && !lines.iter().any(|it| is_pending(it))
 }
 
 /// One line for each rollback that is not done.
@@ -184,7 +204,7 @@ fn way_back(context: &ConsoleContext, view: &LiveView) -> Markup {
             form.card data-propose="/stops/reset" {
                 h2 { "Reset" }
                 p { "A reset reopens the scope. Its grants return at tier A0, and you can then propose their earlier tiers here." }
-                @for it in &rules.grounds { (choice(it.number, html! { "Stop " (it.number) ": " (sentence(&list(&it.scopes))) })) }
+                @for it in &rules.grounds { (choice(it.number, html! { "Stop " (it.number) ": " (sentence(&scopes(&it.scopes))) })) }
                 label { "What went wrong, and how was it repaired?" input #cause type="text" required maxlength="500" autocomplete="off"; }
                 (submit(view, rules, ActionClass::ResetFrozen, "Propose the reset"))
             }
@@ -224,7 +244,9 @@ fn submit(view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> M
         @for it in view.intents.iter().filter(|it| waits_for_people(it) && it.action == class.word()) {
             p.warning { a href={ "/intents/" (hex::encode(&it.intent_digest)) } { "A proposal by " (plain(&it.proposer)) } " waits already." }
         }
-        @if (others.len() as u64) < required {
+        @if !are_complete(view, rules) {
+            p.warning { "A stop is not complete yet. If that lasts, see whether the " a href="/organism" { "actuator" } " runs." }
+        } @else if (others.len() as u64) < required {
             p.warning { "Too few other persons could approve your proposal. Let an operator run " code { "redlatch propose " (command) } ", and approve that." }
         } @else {
             p { button.yes #propose type="submit" { (text) } " " span.quiet { "Then " (required) " of these must approve: " (list(others)) } }

@@ -7,7 +7,7 @@ use redlatch_client::{Client, Failure, describe};
 use redlatch_proto::v1;
 use redlatch_terminal::screen;
 use redlatch_types::IntentDigest;
-use redlatch_types::records::{AuthorityVariant, SovereignActionIntentV1};
+use redlatch_types::records::{ActionClass, AuthorityVariant, SovereignActionIntentV1};
 
 use crate::ConsoleContext;
 use crate::decision::UNDECIDED;
@@ -210,13 +210,14 @@ impl<'a> Standing<'a> {
             &intent.payload,
             report.executor.as_deref().unwrap_or("the executor"),
         );
+        let is_reset = intent.action == ActionClass::ResetFrozen;
         // These summaries repeat what a proposer, a person or a verifier has written.
         let is_quoted = report.decision.refusal.is_some()
             || matches!(&*report.state, "withdrawn" | "declined" | "refused");
         html! {
             div #prospect data-over[!self.is_open()] {
                 @if self.waits_for_persons() {
-                    p { strong { "If approved: " } (plain(consequence)) "." }
+                    p { strong { "If approved: " } @if is_reset { "the stop ends, and the grants in its scope are at tier A0" } @else { (plain(consequence)) } "." }
                     p.quiet {
                         @if let Some(it) = &self.live {
                             (it.approvers.len()) " of " (it.required) " approved"
