@@ -4,11 +4,15 @@ use std::path::Path;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use redlatch_admin::recover::{self, Collect, DraftRecovery};
+use redlatch_admin::root::{self, Changes, SignAct};
+use redlatch_admin::{node, restore};
 use redlatch_client::in_force::InForce;
 use redlatch_client::intent::Freeze;
 use redlatch_client::mission::Act;
 use redlatch_client::propose::{Change, Terms, propose_action};
 use redlatch_client::request::Content;
+use redlatch_client::snapshot::{Save, Source};
 use redlatch_client::{Client, ClientConfig, ExitCode, FollowUp, Progress, Refusal, Reporter};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
@@ -251,6 +255,64 @@ fn a_call_that_uses_up_its_deadline_leaves_the_next_call_its_own() {
     eventually("the same client gets an answer", STEP_TIMEOUT, || {
         runtime.block_on(client.intents()).ok()
     });
+}
+
+#[test]
+fn a_program_recovers_the_journal_and_nothing_changes_without_its_yes() {
+    let mut organism = Organism::start("library-recovery");
+    let folder = organism.organism_folder();
+    let (operator, runtime) = open(&folder, "operator");
+    let [backup, draft, act] = ["backup", "draft", "act"].map(|it| folder.with_file_name(it));
+    let save = Save::new(&backup, Source::Checkpoint).expect("a new folder");
+    runtime.block_on(operator.save(save)).expect("saved");
+    Cluster::names().iter().for_each(|it| organism.kill(it));
+
+    let (sender, reported) = channel();
+    let reporter = &Reporter::new(move |it| drop(sender.send(it.to_string())));
+    let request = Collect {
+        folder: backup.clone(),
+        ..Collect::default()
+    };
+    let collected = runtime.block_on(recover::collect(|| Ok(operator), &request, reporter));
+    assert_eq!(
+        collected.expect("collected").answer.silent,
+        Cluster::names()
+    );
+    assert!(
+        reported
+            .try_iter()
+            .any(|it| it.starts_with("n1: no answer"))
+    );
+    let request = DraftRecovery {
+        folder: backup.clone(),
+        out: draft.clone(),
+        changes: Changes::with_reason("the nodes burnt"),
+        ..DraftRecovery::default()
+    };
+    recover::draft_act(&request, reporter).expect("drafted");
+
+    let request = SignAct {
+        file: draft,
+        key: folder.join("authority/root.key"),
+        out: act.clone(),
+    };
+    let declined = root::sign(&request, reporter, |_| Ok(false)).expect_err("no yes");
+    assert_eq!((declined.code, act.exists()), (ExitCode::Refused, false));
+    let signed = root::sign(&request, reporter, |terms| {
+        Ok(terms.contains("the nodes burnt"))
+    });
+    assert!(signed.expect("signed").advice[0].contains("redlatch restore"));
+
+    let digests = Cluster::names().map(|name| {
+        let node =
+            node::configuration(&folder.join("nodes").join(name).join("node.toml")).expect("valid");
+        restore::node(&node, &backup, &act, reporter, || Ok(false)).expect_err("no yes");
+        let restored = restore::node(&node, &backup, &act, reporter, || Ok(true));
+        let restored = restored.expect("restored").answer;
+        assert_eq!((restored.history.0, restored.old_stores.len()), (1, 1));
+        restored.digest
+    });
+    assert!(digests.iter().all(|it| *it == digests[0]), "{digests:?}");
 }
 
 /// Event id and act of the command that led to an event of mission m1. `None` after its last event.

@@ -36,6 +36,23 @@ const BANNED_IN_CORES: [&str; 20] = [
     "unsafe",
 ];
 
+/// Source folders of the typed calls, and the one part of them that is a command.
+const LIBRARIES: [&str; 2] = ["node/client/src/", "node/admin/src/"];
+const DEV_COMMAND: &str = "node/admin/src/dev";
+
+/// Calls that print, or that ask a person.
+const TERMINAL_CALLS: [&str; 9] = [
+    "println!",
+    "eprintln!",
+    "output::note",
+    "output::print",
+    "output::reporter",
+    "output::write_text",
+    "output::{",
+    "io::stdin",
+    "screen::is_confirmed",
+];
+
 /// The only file that may verify Ed25519 signatures.
 const VERIFIER: &str = "proto/types/src/sign.rs";
 
@@ -99,6 +116,20 @@ fn banned_in_cores(sources: &[Source]) -> Vec<Finding> {
                     findings.push(Finding::new(&source.path, number, word));
                 }
             }
+        }
+    }
+    findings
+}
+
+fn terminal_in_libraries(sources: &[Source]) -> Vec<Finding> {
+    let is_library = |path: &str| {
+        LIBRARIES.iter().any(|it| path.starts_with(it)) && !path.starts_with(DEV_COMMAND)
+    };
+    let mut findings = Vec::new();
+    for source in sources.iter().filter(|it| is_library(&it.path)) {
+        for (number, code) in source.production() {
+            let calls = TERMINAL_CALLS.iter().filter(|it| code.contains(**it));
+            findings.extend(calls.map(|it| Finding::new(&source.path, number, *it)));
         }
     }
     findings
@@ -183,6 +214,14 @@ fn cores_use_no_clock_randomness_or_runtime() {
 }
 
 #[test]
+fn typed_calls_use_no_terminal() {
+    assert_no_findings(
+        terminal_in_libraries(&source::all()),
+        "Return the text in the answer, or give it to the Reporter. The tool prints it.",
+    );
+}
+
+#[test]
 fn there_is_one_ed25519_verification() {
     assert_no_findings(
         one_verification(&source::all()),
@@ -232,6 +271,17 @@ mod bad_examples {
         let found = banned_in_cores(&sources);
         let here = "raft/core/src/a.rs";
         assert_eq!(places(&found), [(here, 2), (here, 3), (here, 3)]);
+    }
+
+    #[test]
+    fn a_typed_call_that_prints_is_found() {
+        let paths = [
+            "node/admin/src/root.rs",
+            "node/admin/src/dev.rs",
+            "node/cli/src/key.rs",
+        ];
+        let sources = paths.map(|it| Source::parse(it, "output::note(text);\n"));
+        assert_eq!(places(&terminal_in_libraries(&sources)), [(paths[0], 1)]);
     }
 
     #[test]

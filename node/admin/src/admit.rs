@@ -13,7 +13,7 @@ mod development;
 mod public_file;
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -26,16 +26,17 @@ use redlatch_client::{Client, Failure, FollowUp, Reporter};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::world::{self, Monotonic};
-use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
 use redlatch_types::SubjectId;
-use redlatch_types::records::AdmissionV1;
+use redlatch_types::records::{AdmissionV1, OrganismKind};
+use redlatch_types::time::rfc3339;
 
+use crate::Advised;
 use crate::found::admission::AdmissionFile;
 use crate::found::enrolment::PartyRole;
 use crate::found::gather::{self, Public};
 use crate::found::install::public_file::PublicFile;
-use change::{Newcomer, Options};
+use change::Newcomer;
+pub use change::Options;
 
 /// Pause between two questions whether the witnesses have signed the new roster.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -47,44 +48,54 @@ const WITNESS_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Admit {
     /// NAME.enrol from `redlatch enrol`; for a person also the passkeys from `redlatch console enrol`. With --new, a name.
     #[arg(required = true, value_name = "FILES")]
-    files: Vec<PathBuf>,
+    pub files: Vec<PathBuf>,
+    /// What the operator says about the newcomer.
     #[command(flatten)]
-    options: Options,
+    pub options: Options,
     /// File for the newcomer. Default: NAME.admission.
     #[arg(long, value_name = "FILE", conflicts_with = "new")]
-    out: Option<PathBuf>,
+    pub out: Option<PathBuf>,
     /// How long to wait for the persons, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
-    wait: u64,
+    pub wait: u64,
     /// In a development organism: enrol, admit and install a party with this role, all at once.
     #[arg(long, value_name = "ROLE")]
-    new: Option<PartyRole>,
+    pub new: Option<PartyRole>,
     /// IP address of such a node.
     #[arg(long, value_name = "IP", requires = "new", default_value_t = Ipv4Addr::LOCALHOST.into())]
-    address: IpAddr,
+    pub address: IpAddr,
 }
 
-/// Runs `redlatch admit`.
-pub async fn run(arguments: &Admit, common: &Common) -> Done {
-    let client = common.current_client("operator").await?;
+/// Proposes the admission, waits for the persons, and writes the file for the newcomer. `folder` is that of the
+/// organism, if it is a development organism.
+///
+/// # Errors
+/// [`Failure`] if the request does not fit the party, if persons decline, or if the time is over.
+pub async fn admit(
+    client: &Client,
+    arguments: &Admit,
+    folder: Option<&Path>,
+) -> Result<Advised<Admitted>, Failure> {
+    let client = client.for_call().await?;
+    let folder = folder.filter(|_| client.genesis.kind == OrganismKind::Development);
     let (newcomer, local) = match arguments.new {
         Some(role) => {
             let (newcomer, local) =
-                development::enrol(common, &client, role, &arguments.files, arguments.address)?;
+                development::enrol(folder, &client, role, &arguments.files, arguments.address)?;
             (newcomer, Some(local))
         }
         None => (read(&arguments.files)?, None),
     };
     let party = &newcomer.enrolment;
-    note(&format!(
+    client.reporter().notice(format!(
         "admitting {}, whose enrolment has the fingerprint {}",
         party.party(),
         party.fingerprint()
     ));
     let approvers = local.iter().flat_map(|it| &it.approvers);
-    let admitted = admit(
+    let admitted = get_decided(
         client,
-        common,
+        folder,
         &newcomer,
         arguments,
         &approvers.collect::<Vec<_>>(),
@@ -111,20 +122,11 @@ pub async fn run(arguments: &Admit, common: &Common) -> Done {
     };
     let answer = Admitted {
         party: party.party(),
-        until: output::time(until),
+        until: rfc3339(until),
         file: path.display().to_string(),
         fingerprint: public.fingerprint(),
     };
-    common.print(&answer, |it| {
-        output::lines(&[
-            ("admitted", it.party.clone()),
-            ("until", it.until.clone()),
-            ("file", it.file.clone()),
-            ("fingerprint", it.fingerprint.clone()),
-        ])
-    })?;
-    note(&format!("next: {next}"));
-    Ok(0)
+    Ok(Advised::new(answer).and(format!("next: {next}")))
 }
 
 /// Reads one enrolment, and the passkeys that belong to it.
@@ -147,16 +149,16 @@ fn read(files: &[PathBuf]) -> Result<Newcomer, Failure> {
 }
 
 /// Gets the admission decided, unless it is in force. Returns the file for the newcomer.
-async fn admit(
+async fn get_decided(
     mut client: Client,
-    common: &Common,
+    folder: Option<&Path>,
     newcomer: &Newcomer,
     arguments: &Admit,
     approvers: &[&SubjectId],
 ) -> Result<AdmissionFile, Failure> {
     let until = Monotonic::now().plus(time_limit(arguments.wait));
     // A gap in the configuration must show before persons decide.
-    public_file::contacts(&client, common, newcomer.enrolment.role)?;
+    public_file::contacts(&client, folder, newcomer.enrolment.role)?;
     loop {
         let rules = client.in_force().await?;
         rules.check_admission_level("an admission")?;
@@ -165,16 +167,16 @@ async fn admit(
         let (admission, payload) =
             change::of(newcomer, &arguments.options, &rules, client.rosters(), now)?;
         let Some(payload) = payload else {
-            note(&format!(
+            client.reporter().notice(format!(
                 "{} is admitted already; --renew asks persons for a later end",
                 newcomer.enrolment.name
             ));
-            return finish(client, common, newcomer, admission).await;
+            return finish(client, folder, newcomer, admission).await;
         };
         let intent = propose_once(&client, payload).await?;
         if approvers.is_empty() {
             let kind = client.genesis.kind;
-            note(&format!(
+            client.reporter().notice(format!(
                 "waiting for persons: {}",
                 FollowUp::Approve {
                     intent,
@@ -183,10 +185,10 @@ async fn admit(
                 }
             ));
         }
-        let approved = development::approve(common, approvers, intent, &rules);
+        let approved = development::approve(folder, client.deadline(), approvers, intent, &rules);
         let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved)
         else {
-            return finish(client, common, newcomer, admission).await;
+            return finish(client, folder, newcomer, admission).await;
         };
         if !circumstances
             .allow_another_proposal(&client, &failure)
@@ -199,7 +201,9 @@ async fn admit(
                 _ => failure,
             });
         }
-        note("proposing the admission again: a change to the organism came between");
+        client
+            .reporter()
+            .notice("proposing the admission again: a change to the organism came between");
         client.follow().await?;
     }
 }
@@ -207,7 +211,7 @@ async fn admit(
 /// Waits until a node shows the admission, and the witnesses have signed that of a seat.
 async fn finish(
     client: Client,
-    common: &Common,
+    folder: Option<&Path>,
     newcomer: &Newcomer,
     admission: AdmissionV1,
 ) -> Result<AdmissionFile, Failure> {
@@ -222,7 +226,7 @@ async fn finish(
             ..client.in_force().await?
         };
         if change::admission_of(&newcomer.enrolment, &rules) == Some(&admission) {
-            return public_file::of(&client, common, &newcomer.enrolment, &rules, admission);
+            return public_file::of(&client, folder, &newcomer.enrolment, &rules, admission);
         }
         if started.elapsed() > WITNESS_TIMEOUT {
             return Err(Failure::new(

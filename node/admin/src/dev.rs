@@ -254,7 +254,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     }
     // Check that the folder contains an organism before changing anything in it.
     nodes(folder)?;
-    init::warn();
+    output::note(init::WARNING);
     let _lock = lock(folder)?;
     let binary = binary("redlatch-node")?;
     let mut processes = start(folder)?;

@@ -21,26 +21,21 @@ use redlatch_client::Failure;
 use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, Severity, Trouble};
 use redlatch_link::transport::Credentials;
 use redlatch_link::{Role, world};
-use redlatch_terminal::Done;
-use redlatch_terminal::output::{self, Format};
 
 use configuration::{Called, Configuration};
 use judge::{Contact, HostFacts, PeerFacts};
-
-/// Something is wrong.
-const EXIT_TROUBLES: u8 = 1;
 
 /// Options of `redlatch doctor`.
 #[derive(Args)]
 pub struct Doctor {
     /// Folder with the configuration of this host.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
-    folder: PathBuf,
+    pub folder: PathBuf,
 }
 
-/// Runs `redlatch doctor`.
-pub async fn run(arguments: &Doctor, format: Format) -> Done {
-    let folder = &arguments.folder;
+/// Examines this host, and asks the processes that it calls.
+pub async fn diagnose(request: &Doctor) -> Diagnosis {
+    let folder = &request.folder;
     let mut troubles = Vec::new();
     let mut configurations = Vec::new();
     for (name, found) in configuration::find(folder) {
@@ -58,15 +53,12 @@ pub async fn run(arguments: &Doctor, format: Format) -> Done {
     troubles.extend(peers.iter().filter_map(judge::peer));
     troubles.sort();
     troubles.dedup();
-    let healthy = troubles.is_empty();
-    let diagnosis = Diagnosis {
+    Diagnosis {
         folder: folder.display().to_string(),
-        healthy,
+        healthy: troubles.is_empty(),
         troubles,
         peers: peers.into_iter().map(asked_peer).collect(),
-    };
-    output::print(format, &diagnosis, text)?;
-    Ok(if healthy { 0 } else { EXIT_TROUBLES })
+    }
 }
 
 /// Gathers all facts. Everything that may take time happens at the same time.
@@ -144,42 +136,6 @@ fn asked_peer(facts: PeerFacts) -> AskedPeer {
     }
 }
 
-fn text(diagnosis: &Diagnosis) -> String {
-    let mut text = match diagnosis.healthy {
-        true => format!("nothing is wrong in {}\n", diagnosis.folder),
-        false => {
-            let rows = diagnosis.troubles.iter().flat_map(|it| {
-                let severity = it.severity.word().to_owned();
-                let next = format!("next: {}", it.next);
-                [
-                    vec![severity, it.place.clone(), it.what.clone()],
-                    vec![String::new(), String::new(), next],
-                ]
-            });
-            output::table(&["STATE", "WHERE", "WHAT"], &rows.collect::<Vec<_>>())
-        }
-    };
-    if diagnosis.peers.is_empty() {
-        return text;
-    }
-    let rows = diagnosis.peers.iter().map(|it| {
-        let build = it.build_id.as_ref().and_then(|it| it.get(..12));
-        let skew = it.clock_skew_ms.map(|it| format!("{it} ms"));
-        let answers = if it.answered { "yes" } else { "no" };
-        vec![
-            it.name.clone(),
-            it.address.clone(),
-            answers.to_owned(),
-            build.unwrap_or("-").to_owned(),
-            skew.unwrap_or_else(|| "-".to_owned()),
-        ]
-    });
-    let headings = ["PEER", "ADDRESS", "ANSWERS", "BUILD", "CLOCK"];
-    text.push('\n');
-    text.push_str(&output::table(&headings, &rows.collect::<Vec<_>>()));
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -190,8 +146,7 @@ mod tests {
         let arguments = Doctor {
             folder: folder.path().to_owned(),
         };
-        let code = run(&arguments, Format::Json).await.expect("an answer");
-        assert_eq!(code, EXIT_TROUBLES);
+        assert!(!diagnose(&arguments).await.healthy);
         assert!(not_installed(folder.path()).next.contains("redlatch enrol"));
     }
 
@@ -201,26 +156,5 @@ mod tests {
         assert!(is_admitted(Some(Role::Operator), Role::Actuator));
         assert!(is_admitted(Some(Role::Sentinel), Role::Actuator));
         assert!(is_admitted(Some(Role::Client), Role::Sentinel));
-    }
-
-    #[test]
-    fn shows_each_finding_with_its_next_step() {
-        let trouble = |severity, what: &str| Trouble {
-            severity,
-            place: "node.toml".to_owned(),
-            what: what.to_owned(),
-            next: "repair it".to_owned(),
-        };
-        let mut troubles = vec![trouble(Severity::Soon, "a"), trouble(Severity::Broken, "b")];
-        troubles.sort();
-        let shown = text(&Diagnosis {
-            folder: "/etc/redlatch".to_owned(),
-            healthy: false,
-            troubles,
-            peers: Vec::new(),
-        });
-        let words: Vec<&str> = shown.split_whitespace().collect();
-        let found = "broken node.toml b next: repair it soon node.toml a next: repair it";
-        assert!(words.join(" ").ends_with(found), "{shown}");
     }
 }

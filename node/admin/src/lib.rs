@@ -1,12 +1,16 @@
-//! `redlatch-admin`, the commands of those who run an organism: found it, install and check its hosts, change its nodes,
-//! draft acts of the root, and recover its journal. It also creates and runs development organisms.
+//! `redlatch-admin`, the typed calls of those who run an organism: found it, install and check its hosts, change its
+//! nodes, draft acts of the root, and recover its journal. It also creates and runs development organisms.
 //!
 //! ```text
 //!   found ─▶ hosts ─▶ doctor, node, root ─▶ after a loss: recover ─▶ restore
 //!   found::init ─▶ dev: all processes on one machine
 //! ```
 //!
-//! This crate must not hold what agents and persons do every day: that is `redlatch-client`.
+//! The members of a request are the options of its command. A call that signs or replaces something asks its argument
+//! `confirm` first, and changes nothing without a yes.
+//!
+//! Only [`dev`] may print or read a terminal. This crate must not hold what agents and persons do every day: that is
+//! `redlatch-client`.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(
@@ -15,6 +19,7 @@
 )]
 
 pub mod admit;
+mod advised;
 pub mod dev;
 pub mod doctor;
 pub mod found;
@@ -27,3 +32,5 @@ pub mod recover;
 pub mod restore;
 pub mod root;
 mod services;
+
+pub use advised::Advised;

@@ -11,156 +11,99 @@
 mod development;
 pub mod record;
 
-use std::path::PathBuf;
+use std::path::Path;
+use std::time::Duration;
 
-use clap::Subcommand;
-use redlatch_client::answer::RejoinedNode;
+use redlatch_client::answer::{Proposed, RejoinedNode};
 use redlatch_client::in_force::InForce;
-use redlatch_client::propose::propose_action;
+use redlatch_client::propose::{Terms, propose_action};
 use redlatch_client::request::Content;
-use redlatch_client::{Client, Failure, client};
+use redlatch_client::{Answered, Client, Failure};
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
 use redlatch_proto::v1::ClusterResponse;
-use redlatch_terminal::proposal::{self, Proposal};
-use redlatch_terminal::{Common, Done, RESERVED, output};
+use redlatch_terminal::RESERVED;
 use redlatch_types::records::{ActionPayload, RosterNode, RosterPayload, Seat};
 
+use crate::Advised;
+pub use development::{New, create};
+
 /// Pause between two checks of the roster while waiting for a node to rejoin.
-const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// How many entries a node may lack and still be promoted. A Raft leader uses the same limit.
 const LAG_ENTRIES_MAX: u64 = 64;
 
-/// Commands of `redlatch node`.
-#[derive(Subcommand)]
-pub enum NodeCommand {
-    /// Check or print a node's configuration.
-    Config {
-        /// What to do with the file.
-        #[command(subcommand)]
-        command: ConfigCommand,
-    },
-    /// Print the public record of a node, made from its configuration, as input for `node join`.
-    Describe {
-        /// The node's configuration file.
-        file: PathBuf,
-    },
-    /// Create the keys, certificate and configuration of a new node (development organisms only).
-    New(development::New),
-    /// Propose that a node joins. It first becomes a learner, which has no vote.
-    Join {
-        /// Output of `node describe` from the node's host.
-        file: PathBuf,
-        /// Lifetime and event id of the proposal.
-        #[command(flatten)]
-        proposal: Proposal,
-    },
-    /// Propose that a learner becomes a voter.
-    Promote {
-        /// Name of the node.
-        node: String,
-        /// Do not check first whether the node has the current journal.
-        #[arg(long)]
-        unseen: bool,
-        /// Lifetime and event id of the proposal.
-        #[command(flatten)]
-        proposal: Proposal,
-    },
-    /// Propose that a node leaves the organism.
-    Remove {
-        /// Name of the node.
-        node: String,
-        /// Lifetime and event id of the proposal.
-        #[command(flatten)]
-        proposal: Proposal,
-    },
-    /// Wait until a node that lost its disk has rejoined.
-    Rejoin {
-        /// Name of the node. Start it with `--set rejoin=true`.
-        node: String,
-        /// How long to wait, in seconds.
-        #[arg(long, value_name = "SECONDS", default_value_t = 60)]
-        wait: u64,
-    },
+/// Proposes that a node joins as a learner. `file` has its [record].
+///
+/// # Errors
+/// [`Failure`] if its name or number is used, or if the journal refuses the proposal.
+pub async fn join(
+    client: &Client,
+    file: &Path,
+    terms: Terms,
+) -> Result<Answered<Proposed>, Failure> {
+    let node = record::read(file)?;
+    let join = async |in_force: &InForce| {
+        check_can_join(in_force, &node)?;
+        Ok(RosterPayload::Join(node))
+    };
+    let content = Content::of("node join").files("file", [&file.to_owned()]);
+    propose_change(&client.for_call().await?, content, join, terms).await
 }
 
-/// Commands of `redlatch node config`.
-#[derive(Subcommand)]
-pub enum ConfigCommand {
-    /// Check the configuration file and every file that it names.
-    Check {
-        /// The node's configuration file.
-        file: PathBuf,
-    },
-    /// Print the effective configuration.
-    Print {
-        /// The node's configuration file.
-        file: PathBuf,
-    },
+/// Proposes that a learner becomes a voter. It must have the current journal, unless it is to be promoted `unseen`.
+///
+/// # Errors
+/// [`Failure`] if the node is no such learner, or if the journal refuses the proposal.
+pub async fn promote(
+    client: &Client,
+    name: &str,
+    unseen: bool,
+    terms: Terms,
+) -> Result<Answered<Proposed>, Failure> {
+    let client = client.for_call().await?;
+    let promote = async |in_force: &InForce| {
+        let node = find_node(in_force, name)?;
+        check_can_promote(node)?;
+        if !unseen {
+            check_caught_up(&client, node).await?;
+        }
+        Ok(RosterPayload::Promote(node.node_id))
+    };
+    let content = Content::of("node promote").text("node", name);
+    propose_change(&client, content, promote, terms).await
 }
 
-/// Runs `redlatch node`.
-pub async fn run(command: &NodeCommand, common: &Common) -> Done {
-    match command {
-        NodeCommand::Config { command } => run_config_command(command),
-        NodeCommand::Describe { file } => describe(file),
-        NodeCommand::New(new) => development::run(new, common),
-        NodeCommand::Join { file, proposal } => {
-            let node = record::read(file)?;
-            let client = common.current_client("operator").await?;
-            let join = async |in_force: &InForce| {
-                check_can_join(in_force, &node)?;
-                Ok(RosterPayload::Join(node))
-            };
-            let content = Content::of("node join").files("file", [file]);
-            propose_change(&client, content, join, proposal, common).await
-        }
-        NodeCommand::Promote {
-            node,
-            unseen,
-            proposal,
-        } => {
-            let client = common.current_client("operator").await?;
-            let promote = async |in_force: &InForce| {
-                let node = find_node(in_force, node)?;
-                check_can_promote(node)?;
-                if !unseen {
-                    check_caught_up(&client, node).await?;
-                }
-                Ok(RosterPayload::Promote(node.node_id))
-            };
-            let content = Content::of("node promote").text("node", node);
-            propose_change(&client, content, promote, proposal, common).await
-        }
-        NodeCommand::Remove { node, proposal } => {
-            let client = common.current_client("operator").await?;
-            let remove = async |in_force: &InForce| {
-                Ok(RosterPayload::Remove(find_node(in_force, node)?.node_id))
-            };
-            let content = Content::of("node remove").text("node", node);
-            propose_change(&client, content, remove, proposal, common).await
-        }
-        NodeCommand::Rejoin { node, wait } => rejoin(node, *wait, common).await,
-    }
+/// Proposes that a node leaves the organism.
+///
+/// # Errors
+/// [`Failure`] if the roster has no such node, or if the journal refuses the proposal.
+pub async fn remove(
+    client: &Client,
+    name: &str,
+    terms: Terms,
+) -> Result<Answered<Proposed>, Failure> {
+    let remove =
+        async |in_force: &InForce| Ok(RosterPayload::Remove(find_node(in_force, name)?.node_id));
+    let content = Content::of("node remove").text("node", name);
+    propose_change(&client.for_call().await?, content, remove, terms).await
 }
 
 async fn propose_change(
     client: &Client,
     content: Content,
     change: impl AsyncFnOnce(&InForce) -> Result<RosterPayload, Failure>,
-    proposal: &Proposal,
-    common: &Common,
-) -> Done {
+    terms: Terms,
+) -> Result<Answered<Proposed>, Failure> {
     let change = async |in_force: &InForce| {
         let payload = ActionPayload::RosterChange(Box::new(change(in_force).await?));
         Ok((payload, None))
     };
-    let proposed = propose_action(client, content, change, proposal.terms());
-    common.print_answered(&proposed.await?, proposal::text)
+    propose_action(client, content, change, terms).await
 }
 
 /// Finds a node in the current roster.
@@ -236,17 +179,30 @@ async fn highest_applied(client: &Client) -> u64 {
     applied.max().unwrap_or_default()
 }
 
-/// Waits until the journal records the node's return.
-async fn rejoin(name: &str, wait: u64, common: &Common) -> Done {
-    let client = common.current_client("operator").await?;
-    let until = Monotonic::now().plus(client::time_limit(wait));
+/// Waits until the journal records the return of a node that has lost its disk.
+///
+/// # Errors
+/// [`Failure`] if the node is still a voter after `wait`.
+pub async fn await_rejoin(
+    client: &Client,
+    name: &str,
+    wait: Duration,
+) -> Result<Advised<RejoinedNode>, Failure> {
+    let client = client.for_call().await?;
+    let until = Monotonic::now().plus(wait);
     loop {
         // Here `--wait` is the time limit, not `--deadline`.
         client.restart_deadline();
         let in_force = client.in_force().await?;
         let node = find_node(&in_force, name)?;
         if node.seat == Seat::Learner {
-            return print_rejoined(&in_force, node, common);
+            let answer = RejoinedNode {
+                node: node.name.to_string(),
+                number: node.node_id.0.into(),
+                seat: node.seat.to_string(),
+                roster_epoch: in_force.roster.roster_epoch.0.into(),
+            };
+            return Ok(Advised::new(answer).and(format!("next: redlatch node promote {name}")));
         }
         if until.since(Monotonic::now()).is_zero() {
             let text = format!("{name} has not rejoined yet: the roster still lists it as a voter");
@@ -258,50 +214,18 @@ async fn rejoin(name: &str, wait: u64, common: &Common) -> Done {
     }
 }
 
-fn print_rejoined(in_force: &InForce, node: &RosterNode, common: &Common) -> Done {
-    let answer = RejoinedNode {
-        node: node.name.to_string(),
-        number: node.node_id.0.into(),
-        seat: node.seat.to_string(),
-        roster_epoch: in_force.roster.roster_epoch.0.into(),
-    };
-    output::print(common.output, &answer, |answer| {
-        output::lines(&[
-            ("node", format!("{} ({})", answer.node, answer.number)),
-            ("seat", answer.seat.clone()),
-            ("roster", answer.roster_epoch.to_string()),
-        ])
-    })?;
-    output::note(&format!("next: redlatch node promote {}", answer.node));
-    Ok(0)
+/// Reads a node's configuration, with the variables of this process.
+///
+/// # Errors
+/// [`Failure`] that names the invalid key.
+pub fn configuration(file: &Path) -> Result<NodeConfig, Failure> {
+    Ok(config::load(&Sources::of_process(Some(file), RESERVED)?)?)
 }
 
 /// Reads a node's configuration and every file that it names.
-fn files(file: &std::path::Path) -> Result<(NodeConfig, NodeFiles), Failure> {
-    let sources = Sources::of_process(Some(file), RESERVED)?;
-    let loaded: NodeConfig = config::load(&sources)?;
-    let files = NodeFiles::read(&loaded)?;
-    Ok((loaded, files))
-}
-
-fn describe(file: &std::path::Path) -> Done {
-    let (_, files) = files(file)?;
-    output::write_text(&record::text(&record::of(&files)))?;
-    Ok(0)
-}
-
-fn run_config_command(command: &ConfigCommand) -> Done {
-    match command {
-        ConfigCommand::Print { file } => {
-            let sources = Sources::of_process(Some(file), RESERVED)?;
-            let loaded: NodeConfig = config::load(&sources)?;
-            output::write_text(&config::print(&loaded)?)?
-        }
-        ConfigCommand::Check { file } => {
-            let (_, files) = files(file)?;
-            let identity = files.credentials.identity().short();
-            output::write_text(&format!("ok: {identity} of organism {}\n", files.organism))?
-        }
-    };
-    Ok(0)
+///
+/// # Errors
+/// [`Failure`] that names the invalid key or file.
+pub fn files(file: &Path) -> Result<NodeFiles, Failure> {
+    Ok(NodeFiles::read(&configuration(file)?)?)
 }

@@ -16,9 +16,9 @@ pub(crate) mod draft;
 
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Subcommand};
+use clap::Args;
 use redlatch_client::answer::{AppliedAct, DraftedAct, SignedAct};
-use redlatch_client::{Client, Failure, refused, unexpected_answer};
+use redlatch_client::{Client, Failure, Reporter, refused, unexpected_answer};
 use redlatch_journal::IndexKey;
 use redlatch_journal::summary::root_act;
 use redlatch_link::exit::ExitCode;
@@ -26,70 +26,54 @@ use redlatch_link::file::{self, Access};
 use redlatch_link::keys;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_terminal::output::{self, Format};
-use redlatch_terminal::{Common, Done, screen};
+use redlatch_terminal::screen;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::RootActV1;
 use redlatch_types::{Canonical, Envelope, Refusal, Signed};
 
+use crate::advised::{Advised, check_confirmed};
 use additions::{Addition, Pin};
-use draft::{Changes, Draft};
-
-/// Commands of `redlatch root`.
-#[derive(Subcommand)]
-pub enum RootCommand {
-    /// Draft an act that changes the named settings and keeps all others.
-    Draft(Box<DraftArguments>),
-    /// Show every term of a draft and sign it with the root key. Needs no network.
-    Sign(SignArguments),
-    /// Submit a signed act to the nodes. This freezes everything until persons reset it, unless the act only adds
-    /// builds.
-    Bring {
-        /// The signed act.
-        file: PathBuf,
-    },
-}
+pub use additions::{Additions, Build};
+use draft::Draft;
+pub use draft::{Changes, PersonKey};
 
 /// Options of `redlatch root draft`.
 #[derive(Args)]
-pub struct DraftArguments {
+pub struct DraftAct {
     /// File for the draft; `-` is standard output.
     #[arg(long, value_name = "FILE")]
-    out: PathBuf,
+    pub out: PathBuf,
+    /// What the act changes.
     #[command(flatten)]
-    changes: Changes,
+    pub changes: Changes,
 }
 
 /// Options of `redlatch root sign`.
 #[derive(Args)]
-pub struct SignArguments {
+pub struct SignAct {
     /// The draft to sign.
-    file: PathBuf,
+    pub file: PathBuf,
     /// The root's signing key.
     #[arg(long, value_name = "FILE")]
-    key: PathBuf,
+    pub key: PathBuf,
     /// File for the signed act; `-` is standard output.
     #[arg(long, value_name = "FILE")]
-    out: PathBuf,
-    /// Do not ask for confirmation. Use this only if the terms were already read.
-    #[arg(long)]
-    yes: bool,
+    pub out: PathBuf,
 }
 
-/// Runs `redlatch root`.
-pub async fn run(command: &RootCommand, common: &Common) -> Done {
-    match command {
-        RootCommand::Draft(arguments) => draft(arguments, common).await,
-        RootCommand::Sign(arguments) => sign(arguments, common.output),
-        RootCommand::Bring { file } => submit_act(file, common).await,
-    }
-}
+/// The step that follows every draft.
+pub(crate) const SIGN_NEXT: &str =
+    "next, on the machine with the root key: redlatch root sign DRAFT --key KEY --out ACT";
 
-async fn draft(arguments: &DraftArguments, common: &Common) -> Done {
-    let out = output::destination(&arguments.out)?;
-    let client = common.current_client("operator").await?;
+/// Drafts the next act from the rules in force.
+///
+/// # Errors
+/// [`Failure`] if the roster is not proven, or if a change cannot be made.
+pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<DraftedAct>, Failure> {
+    let out = client.reporter().destination(&arguments.out)?;
+    let client = client.for_call().await?;
     let in_force = client.in_force().await?;
     // The root signs every key in the draft, so the roster must be proven, not just reported by one node.
     if in_force.roster != *client.rosters().roster() {
@@ -112,28 +96,18 @@ async fn draft(arguments: &DraftArguments, common: &Common) -> Done {
         act: draft.act.number.into(),
         file: arguments.out.display().to_string(),
     };
-    output::print(common.output, &answer, |answer| {
-        output::lines(&[
-            ("act", answer.act.to_string()),
-            ("draft", answer.file.clone()),
-        ])
-    })?;
-    note_effect(&draft.act, &additions);
-    output::note(
-        "next, on the machine with the root key: redlatch root sign DRAFT --key KEY --out ACT",
-    );
-    Ok(0)
-}
-
-/// Says where the new lists of builds are, and whether the act freezes everything.
-fn note_effect(act: &RootActV1, additions: &[Addition]) {
-    for it in additions.iter().filter(|it| it.pin == Pin::Builds) {
-        let (party, file) = (&it.added.party, it.file.display());
-        output::note(&format!("the new list of builds for {party} is in {file}"));
-    }
-    if !additions.is_empty() {
-        output::note(&effect_of_additions(act));
-    }
+    let lists = additions.iter().filter(|it| it.pin == Pin::Builds);
+    let place = |it: &Addition| {
+        format!(
+            "the new list of builds for {} is in {}",
+            it.added.party,
+            it.file.display()
+        )
+    };
+    let advice = lists.map(place).collect();
+    Ok(Advised { answer, advice }
+        .and_if(!additions.is_empty(), effect_of_additions(&draft.act))
+        .and(SIGN_NEXT))
 }
 
 /// Whether an act that adds builds or repositories freezes everything. Sentinel, actuator and gates follow the journal,
@@ -149,8 +123,16 @@ fn effect_of_additions(act: &RootActV1) -> String {
     )
 }
 
-fn sign(arguments: &SignArguments, format: Format) -> Done {
-    let out = output::destination(&arguments.out)?;
+/// Signs a draft with the root's key, if `confirm` accepts its terms. Needs no network.
+///
+/// # Errors
+/// [`Failure`] if the draft or the key cannot be read.
+pub fn sign(
+    arguments: &SignAct,
+    reporter: &Reporter,
+    confirm: impl FnOnce(&str) -> Result<bool, Failure>,
+) -> Result<Advised<SignedAct>, Failure> {
+    let out = reporter.destination(&arguments.out)?;
     let draft = Draft::read(&arguments.file)?;
     let key = keys::load_key(&arguments.key)?;
     let summary = format!(
@@ -159,17 +141,8 @@ fn sign(arguments: &SignArguments, format: Format) -> Done {
         draft.scope.organism_epoch,
         root_act(&draft.act)
     );
-    output::note(&screen::root_act(
-        &summary,
-        &draft.act,
-        &key.public_key().to_string(),
-    ));
-    if !arguments.yes && !confirmed()? {
-        return Err(Failure::new(
-            ExitCode::Refused,
-            "not confirmed: nothing was signed",
-        ));
-    }
+    let terms = screen::root_act(&summary, &draft.act, &key.public_key().to_string());
+    check_confirmed(confirm(&terms)?, "signed")?;
     let envelope = Envelope::seal(draft.scope, &key, &draft.act);
     out.create(&envelope.to_canonical(), Access::Public)?;
     let answer = SignedAct {
@@ -177,27 +150,10 @@ fn sign(arguments: &SignArguments, format: Format) -> Done {
         by: key.public_key().to_string(),
         file: arguments.out.display().to_string(),
     };
-    output::print(format, &answer, |answer| {
-        output::lines(&[
-            ("act", answer.act.to_string()),
-            ("signed by", answer.by.clone()),
-            ("file", answer.file.clone()),
-        ])
-    })?;
-    output::note(match draft.act.recovery_optional {
+    Ok(Advised::new(answer).and(match draft.act.recovery_optional {
         Some(_) => "next, on every node host: redlatch restore BACKUP ACT --config NODE.toml",
         None => "next, on a machine that reaches the nodes: redlatch root bring ACT",
-    });
-    Ok(0)
-}
-
-/// Asks the person. Only the full word `sign` counts as yes.
-///
-/// # Errors
-/// [`Failure`] if standard input is not a terminal.
-pub fn confirmed() -> Result<bool, Failure> {
-    screen::check_terminal()?;
-    screen::is_confirmed("type `sign` to sign", "sign")
+    }))
 }
 
 /// Reads an act that `redlatch root sign` has written.
@@ -214,7 +170,11 @@ pub(crate) fn read_act(path: &Path) -> Result<Signed<RootActV1>, Failure> {
     })
 }
 
-async fn submit_act(path: &Path, common: &Common) -> Done {
+/// Submits the signed act in a file to the nodes. A repeat is safe.
+///
+/// # Errors
+/// [`Failure`] if the journal refuses the act, or if the act is that of a recovery.
+pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>, Failure> {
     let signed = read_act(path)?;
     let (act, envelope) = (signed.record(), signed.envelope().clone());
     if act.recovery_optional.is_some() {
@@ -223,7 +183,7 @@ async fn submit_act(path: &Path, common: &Common) -> Done {
             "restore every node host with it: redlatch restore BACKUP ACT --config NODE.toml",
         ));
     }
-    let client = common.current_client("operator").await?;
+    let client = client.for_call().await?;
     let command = RawCommand::RootAct(envelope.clone());
     let submitted = client.submit(&command).await?;
     match submitted.accepted() {
@@ -238,21 +198,14 @@ async fn submit_act(path: &Path, common: &Common) -> Done {
         act: act.number.into(),
         kernel: act.kernel.digest().to_string(),
     };
-    output::print(common.output, &answer, |answer| {
-        output::lines(&[
-            ("acted", answer.act.to_string()),
-            ("kernel", answer.kernel.clone()),
-        ])
-    })?;
-    output::note(if !act.added_builds.is_empty() {
+    Ok(Advised::new(answer).and(if !act.added_builds.is_empty() {
         "nothing is frozen; now give the new list of builds to the party, then install the new build"
     } else if act.only_adds_pins() {
         "nothing is frozen; now restart the sentinel with the new rules"
     } else {
         "everything is frozen; sentinel, actuator and verifiers stop once and must be restarted; \
              then run redlatch propose reset --cause TEXT"
-    });
-    Ok(0)
+    }))
 }
 
 /// Whether this refusal can mean that the act is already in force: it was signed for the previous epoch and kernel.

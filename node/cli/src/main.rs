@@ -5,11 +5,12 @@
 //!                                       └─▶ progress, hints ─▶ standard error
 //! ```
 //!
-//! The commands for operators, gates, the console and the demo are in crates of their own. This crate must not decide
-//! or send anything itself: what it does, a program can do with `redlatch-client`.
+//! The commands for gates, the console and the demo are in crates of their own. This crate must not decide or send
+//! anything itself: what it does, a program can do with `redlatch-client` and `redlatch-admin`.
 
 #![forbid(unsafe_code)]
 
+mod admin;
 mod advice;
 mod approve;
 mod check;
@@ -38,10 +39,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use redlatch_admin::found::{self, init};
-use redlatch_admin::{admit, dev, doctor, root};
-#[cfg(feature = "host")]
-use redlatch_admin::{node, recover, restore};
+use redlatch_admin::{admit, dev, doctor, found};
 use redlatch_client::Failure;
 use redlatch_client::answer::Failed;
 #[cfg(feature = "host")]
@@ -62,18 +60,18 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Create a development organism on this machine.
-    Init(init::InitArguments),
+    Init(admin::found::Init),
     /// Create the keys of one party of a production organism, on the host that uses them.
-    Enrol(found::enrol::Enrol),
+    Enrol(found::Enrol),
     /// Found a production organism: plan it, sign it, agree to it and start it.
     Found {
         #[command(subcommand)]
-        command: found::FoundCommand,
+        command: admin::found::FoundCommand,
     },
     /// Let an enrolled party join: an agent, runner, person, gate with its repository, node or verifier.
     Admit(admit::Admit),
     /// Install the configuration of this host's party from a signed bundle, or from the file of its admission.
-    Install(found::install::Install),
+    Install(found::Install),
     /// Run all processes of a development organism until Ctrl-C.
     Dev(Box<dev::DevArguments>),
     /// Say what is wrong on this host, and what to do about it (exit code 1 if anything is wrong).
@@ -81,7 +79,7 @@ enum Command {
     /// Issue certificates offline, and install them on their hosts.
     Certificate {
         #[command(subcommand)]
-        command: found::renew::CertificateCommand,
+        command: admin::host::CertificateCommand,
     },
     /// Show the nodes, and everything that is stopped (exit code 2 if anything is stopped).
     Status(status::StatusArguments),
@@ -141,17 +139,17 @@ enum Command {
     /// Draft, sign and submit an act of the offline root.
     Root {
         #[command(subcommand)]
-        command: root::RootCommand,
+        command: admin::root::RootCommand,
     },
     /// Prepare a recovery after the loss of a majority of the nodes.
     #[cfg(feature = "host")]
     Recover {
         #[command(subcommand)]
-        command: recover::RecoverCommand,
+        command: admin::recover::RecoverCommand,
     },
     /// Rebuild the store of this host's node from a backup, in a new history of the journal.
     #[cfg(feature = "host")]
-    Restore(restore::Restore),
+    Restore(admin::recover::Restore),
     /// Ask an effector for a guarded call, or run an effector.
     Effect {
         #[command(subcommand)]
@@ -202,7 +200,7 @@ enum Command {
     #[cfg(feature = "host")]
     Node {
         #[command(subcommand)]
-        command: node::NodeCommand,
+        command: admin::node::NodeCommand,
     },
     /// A command that this build does not have.
     #[cfg(not(feature = "host"))]
@@ -328,15 +326,15 @@ fn main() -> ExitCode {
 async fn run(arguments: Arguments) -> Done {
     let Arguments { common, command } = arguments;
     match command {
-        Command::Init(arguments) => init::run(&arguments, common.output),
-        Command::Enrol(arguments) => found::enrol::run(&arguments, common.output),
-        Command::Found { command } => found::run(&command, &common).await,
-        Command::Admit(arguments) => admit::run(&arguments, &common).await,
-        Command::Install(arguments) => found::install::run(&arguments, common.output),
+        Command::Init(arguments) => admin::found::init(&arguments, &common),
+        Command::Enrol(arguments) => admin::found::enrol(&arguments, &common),
+        Command::Found { command } => admin::found::run(&command, &common).await,
+        Command::Admit(arguments) => admin::found::admit(&arguments, &common).await,
+        Command::Install(arguments) => admin::host::install(&arguments, &common),
         Command::Check { command } => check::run(command, &common).await,
         Command::Dev(arguments) => dev::run(&arguments, &common).await,
-        Command::Doctor(arguments) => doctor::run(&arguments, common.output).await,
-        Command::Certificate { command } => found::renew::run(&command, common.output),
+        Command::Doctor(arguments) => admin::host::doctor(&arguments, &common).await,
+        Command::Certificate { command } => admin::host::certificate(&command, &common),
         Command::Status(arguments) => status::run(&arguments, &common).await,
         Command::Manifest => manifest::run(&common).await,
         Command::Attach(arguments) => arguments.run(&common).await,
@@ -360,11 +358,11 @@ async fn run(arguments: Arguments) -> Done {
         Command::Constitution => governance::constitution(&common).await,
         Command::Upgrade { command } => governance::upgrade(command, &common).await,
         Command::RaiseLevel => governance::raise_level(&common).await,
-        Command::Root { command } => root::run(&command, &common).await,
+        Command::Root { command } => admin::root::run(&command, &common).await,
         #[cfg(feature = "host")]
-        Command::Recover { command } => recover::run(&command, &common).await,
+        Command::Recover { command } => admin::recover::run(&command, &common).await,
         #[cfg(feature = "host")]
-        Command::Restore(arguments) => restore::run(&arguments, &common).await,
+        Command::Restore(arguments) => admin::recover::restore(&arguments, &common).await,
         Command::Effect { command } => effect::run(command, &common).await,
         Command::Land(arguments) => land::run(arguments, &common).await,
         Command::Mission { command } => mission::run(command, &common).await,
@@ -378,7 +376,7 @@ async fn run(arguments: Arguments) -> Done {
         #[cfg(feature = "host")]
         Command::Bench(arguments) => bench::run(&arguments, &common).await,
         #[cfg(feature = "host")]
-        Command::Node { command } => node::run(&command, &common).await,
+        Command::Node { command } => admin::node::run(&command, &common).await,
         #[cfg(not(feature = "host"))]
         Command::OfHost { .. } => {
             let text = "this build of redlatch lacks the commands for the hosts of an organism";

@@ -39,7 +39,7 @@ use crate::failure::{Failure, Unsuccessful, usage};
 use crate::git::{Git, ObjectId};
 use crate::in_force::repository_at;
 use crate::limits::bounded;
-use crate::progress::{Progress, Reporter};
+use crate::progress::Reporter;
 use children::Children;
 use pipes::{FailedWriter, Script};
 
@@ -276,7 +276,7 @@ struct Outputs {
 
 /// Checks the destinations of receipt and log before anything runs.
 fn outputs(arguments: &Attest, reporter: &Reporter) -> Result<Outputs, Failure> {
-    let receipt = destination(&arguments.out, reporter)?;
+    let receipt = reporter.destination(&arguments.out)?;
     let log_name = match (&arguments.log, receipt.file()) {
         (Some(log), _) => log.clone(),
         (None, Some(_)) => arguments.out.with_extension("log"),
@@ -288,7 +288,7 @@ fn outputs(arguments: &Attest, reporter: &Reporter) -> Result<Outputs, Failure> 
             .hint("choose a file for the log with --log"));
         }
     };
-    let log = destination(&log_name, reporter)?;
+    let log = reporter.destination(&log_name)?;
     if log == receipt && !matches!(log, Destination::Stream(_)) {
         return Err(usage("--out and --log name the same file"));
     }
@@ -297,15 +297,6 @@ fn outputs(arguments: &Attest, reporter: &Reporter) -> Result<Outputs, Failure> 
         log,
         log_name,
     })
-}
-
-/// Opens the destination of a file that the caller names.
-pub(crate) fn destination(path: &Path, reporter: &Reporter) -> Result<Destination, Failure> {
-    let out = Destination::of(path)?;
-    if out.is_pipe() {
-        reporter.report(Progress::WaitingForReader(path.to_owned()));
-    }
-    Ok(out)
 }
 
 /// Runs the command on the commit, which must contain `landed`, and writes the log. Leaves no process and no checkout behind.

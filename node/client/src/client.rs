@@ -276,7 +276,7 @@ impl Client {
     }
 
     /// Receives the progress of this client's calls.
-    pub(crate) fn reporter(&self) -> &Reporter {
+    pub fn reporter(&self) -> &Reporter {
         &self.reporter
     }
 

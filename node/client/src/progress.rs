@@ -1,9 +1,10 @@
 //! What a call reports while it works. The caller decides whether and how to show it.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use redlatch_link::file::{Destination, FileError};
 use redlatch_types::records::{GitRef, OutcomeKind};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{EventId, IntentDigest, MarkerNumber, Name, TransactionId};
@@ -201,7 +202,20 @@ impl Reporter {
         }
     }
 
-    pub(crate) fn notice(&self, text: impl Into<String>) {
+    /// Reports a [`Progress::Notice`].
+    pub fn notice(&self, text: impl Into<String>) {
         self.report(Progress::Notice(text.into()));
+    }
+
+    /// Opens the destination of a file that the caller names, and reports if writing will wait for a reader.
+    ///
+    /// # Errors
+    /// [`FileError`] if the destination cannot be written.
+    pub fn destination(&self, path: &Path) -> Result<Destination, FileError> {
+        let out = Destination::of(path)?;
+        if out.is_pipe() {
+            self.report(Progress::WaitingForReader(path.to_owned()));
+        }
+        Ok(out)
     }
 }

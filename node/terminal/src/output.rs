@@ -15,7 +15,7 @@ use std::thread;
 
 use clap::ValueEnum;
 use redlatch_client::answer::{Answer, Failed, json};
-use redlatch_client::{Failure, Progress, Reporter, escape};
+use redlatch_client::{Failure, Reporter, escape};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{Destination, FileError};
 use rustix::event::{PollFd, PollFlags, poll};
@@ -101,12 +101,8 @@ pub fn reporter() -> Reporter {
 /// # Errors
 /// [`FileError`] if the destination cannot be written.
 pub fn destination(path: &Path) -> Result<Destination, FileError> {
-    let out = Destination::of(path)?;
     keep_apart(path);
-    if out.is_pipe() {
-        note(&Progress::WaitingForReader(path.to_owned()).to_string());
-    }
-    Ok(out)
+    reporter().destination(path)
 }
 
 /// Writes text to standard output. Returns [`Reader::Gone`] if the reader has closed the pipe.

@@ -26,34 +26,54 @@ use crate::found::configs::port;
 use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::{certificates, genesis};
 
+/// Default validity of an admission.
+const DAYS: u64 = 365;
+/// Every admission is valid for fewer days.
+const DAYS_LIMIT: u64 = 3_650;
+
 /// What the operator says about the newcomer.
 #[derive(Args, Clone, Debug)]
-pub(super) struct Options {
+pub struct Options {
     /// Repository on which the party acts; may be repeated. Default: the only one, or all for a person or operator. With a
     /// gate, NAME=URL adds a new repository.
     #[arg(long = "repository", value_name = "NAME[=URL]", value_parser = repository)]
-    repositories: Vec<(Name, Option<Text>)>,
+    pub repositories: Vec<(Name, Option<Text>)>,
     /// Realm of an effector in which the party acts; may be repeated. With an effector, NAME=HOST:PORT adds its realm.
     #[arg(long = "realm", value_name = "NAME[=HOST:PORT]", value_parser = realm)]
-    realms: Vec<(Name, Option<Text>)>,
+    pub realms: Vec<(Name, Option<Text>)>,
     /// Agent or runner that may act on the new repository or realm; may be repeated. Persons and operators always may.
     #[arg(long = "for", value_name = "SUBJECT")]
-    subjects: Vec<SubjectId>,
+    pub subjects: Vec<SubjectId>,
     /// The node or verifier whose place the newcomer takes.
     #[arg(long, value_name = "NAME")]
-    replaces: Option<String>,
+    pub replaces: Option<String>,
     /// Give an agent a first grant at tier A1, with this file as the data that justifies it.
     #[arg(long, value_name = "FILE", requires = "rollback_plan")]
-    dataset: Option<PathBuf>,
+    pub dataset: Option<PathBuf>,
     /// File that describes how to take that grant back.
     #[arg(long, value_name = "FILE", requires = "dataset")]
-    rollback_plan: Option<PathBuf>,
+    pub rollback_plan: Option<PathBuf>,
     /// Days for which the admission is valid.
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u64).range(1..3_650))]
-    days: u64,
+    #[arg(long, value_name = "DAYS", default_value_t = DAYS, value_parser = clap::value_parser!(u64).range(1..DAYS_LIMIT))]
+    pub days: u64,
     /// Give a party of the organism a new end. Nothing else changes.
     #[arg(long, conflicts_with_all = ["repositories", "realms", "subjects", "replaces", "dataset"])]
-    renew: bool,
+    pub renew: bool,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            repositories: Vec::new(),
+            realms: Vec::new(),
+            subjects: Vec::new(),
+            replaces: None,
+            dataset: None,
+            rollback_plan: None,
+            days: DAYS,
+            renew: false,
+        }
+    }
 }
 
 impl Options {
@@ -71,16 +91,22 @@ fn realm(text: &str) -> Result<(Name, Option<Text>), String> {
     repository(&format!("{name}={EFFECTOR_SCHEME}{address}"))
 }
 
+const UNFIT_URL: &str = "write a path or a URL without a login, because every party can read it";
+
+fn is_unfit_url(url: &str) -> bool {
+    let host = url
+        .split_once("://")
+        .and_then(|(_, rest)| rest.split('/').next());
+    let login = host.and_then(|it| it.rsplit_once('@'));
+    url.is_empty() || login.is_some_and(|(login, _)| url.starts_with("http") || login.contains(':'))
+}
+
 fn repository(text: &str) -> Result<(Name, Option<Text>), String> {
     let (name, url) = text
         .split_once('=')
         .map_or((text, None), |(name, url)| (name, Some(url)));
-    let login = url.and_then(|it| it.split_once("://")?.1.split('/').next()?.rsplit_once('@'));
-    let is_http = url.is_some_and(|it| it.starts_with("http"));
-    if url == Some("") || login.is_some_and(|(login, _)| is_http || login.contains(':')) {
-        return Err(
-            "write a path or a URL without a login, because every party can read it".to_owned(),
-        );
+    if url.is_some_and(is_unfit_url) {
+        return Err(UNFIT_URL.to_owned());
     }
     let url = url
         .map(Text::new)
@@ -206,7 +232,22 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
     let places = options.places();
     let has_url = places.iter().any(|(_, url)| url.is_some());
     let mut passkeys = newcomer.passkeys.iter();
+    let mut urls = places.iter().filter_map(|(_, url)| url.as_ref());
+    let is_more = !places.is_empty() || options.replaces.is_some() || options.dataset.is_some();
     let mistakes = [
+        (urls.any(|it| is_unfit_url(it.as_str())), UNFIT_URL),
+        (
+            !(1..DAYS_LIMIT).contains(&options.days),
+            "--days must be at least 1, and less than ten years",
+        ),
+        (
+            options.renew && is_more,
+            "--renew changes nothing but the end",
+        ),
+        (
+            options.dataset.is_some() != options.rollback_plan.is_some(),
+            "a first grant needs --dataset and --rollback-plan",
+        ),
         (
             options.replaces.is_some() && !role.has_seat(),
             "--replaces is for a node or verifier",
@@ -557,6 +598,32 @@ mod tests {
     struct Line {
         #[command(flatten)]
         options: Options,
+    }
+
+    #[test]
+    fn refuses_from_a_program_what_the_command_line_refuses() {
+        type Mistake<'a> = &'a dyn Fn(&mut Options);
+        let gate = Newcomer::new(party(PartyRole::Gate, "web-gate", 1), Vec::new());
+        let url = Text::new("https://anna:secret@example.com/web").ok();
+        let mistakes: [(Mistake<'_>, &str); 4] = [
+            (
+                &|it| it.repositories = vec![(Name::new("web").expect("a name"), url.clone())],
+                "without a login",
+            ),
+            (&|it| it.days = u64::MAX, "--days"),
+            (
+                &|it| (it.renew, it.replaces) = (true, Some("n1".to_owned())),
+                "--renew",
+            ),
+            (&|it| it.rollback_plan = Some("plan".into()), "--dataset"),
+        ];
+        assert_eq!(check_options(&gate, &Options::default()), Ok(()));
+        for (make, words) in mistakes {
+            let mut options = Options::default();
+            make(&mut options);
+            let failure = check_options(&gate, &options).expect_err(words);
+            assert!(failure.text.contains(words), "{failure}");
+        }
     }
 
     fn change_at(

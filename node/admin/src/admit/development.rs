@@ -16,7 +16,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_model::config::NodeConfig;
 use redlatch_terminal::Common;
-use redlatch_types::records::{ActorKind, OrganismKind};
+use redlatch_types::records::ActorKind;
 use redlatch_types::{IntentDigest, SubjectId};
 
 use super::change::Newcomer;
@@ -42,23 +42,16 @@ pub(super) struct LocalParty {
     pub(super) approvers: Vec<SubjectId>,
 }
 
-fn organism<'a>(common: &'a Common, client: &Client) -> Option<&'a Path> {
-    common
-        .dir
-        .as_deref()
-        .filter(|_| client.genesis.kind == OrganismKind::Development)
-}
-
 /// Creates the keys of a party, or reads them again.
 pub(super) fn enrol(
-    common: &Common,
+    organism: Option<&Path>,
     client: &Client,
     role: PartyRole,
     names: &[PathBuf],
     host: IpAddr,
 ) -> Result<(Newcomer, LocalParty), Failure> {
     let usage = |text: &str| Failure::new(ExitCode::Usage, text);
-    let organism = organism(common, client).ok_or_else(|| {
+    let organism = organism.ok_or_else(|| {
         usage("--new needs the --dir of a development organism")
             .hint("in production, run redlatch enrol on the new host")
     })?;
@@ -115,11 +108,15 @@ pub(super) fn enrol(
 
 /// Approves an intent as so many of these persons as the rules require.
 pub(super) async fn approve(
-    common: &Common,
+    organism: Option<&Path>,
+    deadline: Duration,
     persons: &[&SubjectId],
     intent: IntentDigest,
     rules: &InForce,
 ) -> Result<(), Failure> {
+    let Some(organism) = organism else {
+        return Ok(());
+    };
     let required =
         usize::try_from(rules.constitution.human_approvals_required).unwrap_or(usize::MAX);
     let request = Approve {
@@ -128,13 +125,9 @@ pub(super) async fn approve(
         event_id: None,
     };
     let approvals = persons.iter().take(required).map(async |person| {
-        let common = Common {
-            config: None,
-            subject: None,
-            ..common.clone()
-        };
-        let client = common
+        let client = Common::of_folder(organism)
             .client(person.as_str())?
+            .with_deadline(deadline)
             .with_reporter(Reporter::default());
         client.approve(&request, |_: &_, _: &_| Ok(true)).await
     });
@@ -142,11 +135,8 @@ pub(super) async fn approve(
 }
 
 /// The peer address of every node in the folder, by name. `None` for a production organism.
-pub(super) fn peers(
-    common: &Common,
-    client: &Client,
-) -> Result<Option<BTreeMap<String, String>>, Failure> {
-    let Some(organism) = organism(common, client) else {
+pub(super) fn peers(organism: Option<&Path>) -> Result<Option<BTreeMap<String, String>>, Failure> {
+    let Some(organism) = organism else {
         return Ok(None);
     };
     let address = |(name, file): (String, PathBuf)| {

@@ -1,12 +1,12 @@
 //! Builds the file for the newcomer from the operator's own configuration.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::{file, setup};
-use redlatch_terminal::Common;
 use redlatch_types::Bytes;
 use redlatch_types::records::{ActorKind, AdmissionV1};
 
@@ -18,13 +18,13 @@ use crate::found::enrolment::{Enrolment, PartyRole};
 /// The file for an admitted party.
 pub(super) fn of(
     client: &Client,
-    common: &Common,
+    folder: Option<&Path>,
     party: &Enrolment,
     rules: &InForce,
     admission: AdmissionV1,
 ) -> Result<AdmissionFile, Failure> {
     let (config, name) = (client.config(), party.name.as_str());
-    let (addresses, pins) = contacts(client, common, party.role)?;
+    let (addresses, pins) = contacts(client, folder, party.role)?;
     let node = rules
         .roster
         .nodes
@@ -66,7 +66,7 @@ pub(super) fn of(
 /// [`Failure`] if the configuration lacks one.
 pub(super) fn contacts(
     client: &Client,
-    common: &Common,
+    folder: Option<&Path>,
     role: PartyRole,
 ) -> Result<(Addresses, Pins), Failure> {
     let (config, roster) = (client.config(), client.rosters().roster());
@@ -81,7 +81,7 @@ pub(super) fn contacts(
         .iter()
         .filter(|it| calls_verifiers && it.admission_optional.is_none());
     let nodes = pick("nodes", &config.nodes, nodes)?;
-    let peers = match development::peers(common, client)?.filter(|_| role == PartyRole::Node) {
+    let peers = match development::peers(folder)?.filter(|_| role == PartyRole::Node) {
         Some(peers) => pick("peers", &peers, nodes.keys().map(String::as_str))?,
         None => nodes
             .iter()

@@ -255,10 +255,11 @@ impl Surroundings<'_> {
 
 /// A repository, as the option `--repository` names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Repository {
+pub struct Repository {
+    /// Its name in the organism.
     pub name: String,
     /// Path or URL from which a verifier fetches candidates.
-    pub(crate) source: PathBuf,
+    pub source: PathBuf,
 }
 
 /// Prints the configuration files of a party, each with its name.

@@ -21,14 +21,13 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::keys::{KeyError, create_key, load_key};
 use redlatch_link::world;
-use redlatch_terminal::Done;
-use redlatch_terminal::output::{self, Format, note};
 use redlatch_terminal::pasted;
 use redlatch_types::{FailureDomain, OrganismId, PublicKey};
 use zeroize::Zeroizing;
 
 use super::certificates;
 use super::enrolment::{self, Enrolment, PartyRole};
+use crate::Advised;
 use crate::found::init::certificates::request;
 use crate::found::init::keys::create_passphrase;
 
@@ -36,60 +35,52 @@ use crate::found::init::keys::create_passphrase;
 #[derive(Args)]
 pub struct Enrol {
     /// What the party does in the organism.
-    role: PartyRole,
+    pub role: PartyRole,
     /// Name of the party: a-z 0-9 . _ -
-    name: String,
+    pub name: String,
     /// Folder for the keys and the public file.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
-    folder: PathBuf,
+    pub folder: PathBuf,
     /// Host name or IP address at which the other parties reach this host, without a port. Only for nodes, verifiers,
     /// sentinel and actuator.
     #[arg(long, value_name = "HOST")]
-    address: Option<String>,
+    pub address: Option<String>,
     /// What this host shares with others that may fail together, for example a data centre. Only for nodes, verifiers,
     /// sentinel and actuator.
     #[arg(long, value_name = "NAME")]
-    domain: Option<FailureDomain>,
+    pub domain: Option<FailureDomain>,
     /// Executable that the party runs. Default: redlatch-ROLE beside this tool, or in the PATH.
     #[arg(long, value_name = "PATH")]
-    program: Option<PathBuf>,
+    pub program: Option<PathBuf>,
     /// Also write NAME.csr, a request (PKCS #10) for your company's authority. It names the organism with this id.
     #[arg(long, value_name = "ORGANISM", value_parser = pasted::id::<OrganismId>)]
-    request: Option<OrganismId>,
+    pub request: Option<OrganismId>,
 }
 
-/// Runs `redlatch enrol`.
-pub fn run(arguments: &Enrol, format: Format) -> Done {
-    let (enrolment, file) = enrol(arguments)?;
+/// Generates the keys of a party, and writes its public file.
+///
+/// # Errors
+/// [`Failure`] if the request does not fit the role, or if the folder belongs to another party.
+pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
+    let (enrolment, file) = create(request)?;
+    let (name, file) = (&enrolment.name, file.display());
     let answer = Enrolled {
         party: enrolment.party(),
-        file: file.display().to_string(),
+        file: file.to_string(),
         fingerprint: enrolment.fingerprint(),
     };
-    output::print(format, &answer, |answer| {
-        output::lines(&[
-            ("party", answer.party.clone()),
-            ("file", answer.file.clone()),
-            ("fingerprint", answer.fingerprint.clone()),
-        ])
-    })?;
-    if enrolment.role == PartyRole::Person {
-        let name = &enrolment.name;
-        note(&format!(
-            "next: create the passkeys of {name}: redlatch console enrol --person {name} --out passkeys"
-        ));
-    }
-    if arguments.request.is_some() {
-        note(&format!(
-            "{}.csr beside it is the request for your company's authority",
-            arguments.name
-        ));
-    }
-    note(&format!(
-        "next: send {} to the person who runs redlatch found plan or redlatch admit, and read the fingerprint aloud to them",
-        answer.file
-    ));
-    Ok(0)
+    Ok(Advised::new(answer)
+        .and_if(
+            enrolment.role == PartyRole::Person,
+            format!("next: create the passkeys of {name}: redlatch console enrol --person {name} --out passkeys"),
+        )
+        .and_if(
+            request.request.is_some(),
+            format!("{name}.csr beside it is the request for your company's authority"),
+        )
+        .and(format!(
+            "next: send {file} to the person who runs redlatch found plan or redlatch admit, and read the fingerprint aloud to them"
+        )))
 }
 
 /// Enrols a party of a development organism. A seat is a failure domain of its own.
@@ -111,11 +102,11 @@ pub(crate) fn enrol_locally(
         program: None,
         request: None,
     };
-    Ok(enrol(&arguments)?.0)
+    Ok(create(&arguments)?.0)
 }
 
 /// Creates what is missing. Returns the enrolment and its file.
-fn enrol(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
+fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     let (role, folder) = (arguments.role, &arguments.folder);
     enrolment::check_name(&arguments.name).map_err(|why| {
         Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna")
@@ -343,7 +334,7 @@ mod tests {
     }
 
     fn refused(arguments: &Enrol) -> String {
-        let failure = enrol(arguments).expect_err("it must be refused");
+        let failure = create(arguments).expect_err("it must be refused");
         assert_eq!(failure.code, ExitCode::Usage, "{failure}");
         failure.to_string()
     }
@@ -352,7 +343,7 @@ mod tests {
     fn draws_private_keys_and_leaves_one_public_file() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (enrolment, file) = enrol(&arguments).expect("enrolled");
+        let (enrolment, file) = create(&arguments).expect("enrolled");
         assert_eq!(enrolment.check(), Ok(()));
         assert_eq!(enrolment.address, "n1.example.com");
         assert_eq!(enrolment::read(&file).as_ref(), Ok(&enrolment));
@@ -371,12 +362,12 @@ mod tests {
     fn a_repeated_enrolment_keeps_the_keys() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (first, file) = enrol(&arguments).expect("enrolled");
-        assert_eq!(enrol(&arguments).expect("the same").0, first);
+        let (first, file) = create(&arguments).expect("enrolled");
+        assert_eq!(create(&arguments).expect("the same").0, first);
         // As if the command had been killed before it wrote the last files.
         std::fs::remove_file(&file).expect("removed");
         std::fs::remove_file(arguments.folder.join("keys/record.key")).expect("removed");
-        let (finished, _) = enrol(&arguments).expect("finished");
+        let (finished, _) = create(&arguments).expect("finished");
         assert_eq!(finished.keys["log"], first.keys["log"]);
         assert_ne!(finished.keys["record"], first.keys["record"]);
         assert_eq!(finished.tls_key, first.tls_key);
@@ -385,7 +376,7 @@ mod tests {
     #[test]
     fn refuses_another_party_in_the_same_folder() {
         let folder = tempfile::tempdir().expect("a folder");
-        enrol(&node(folder.path())).expect("enrolled");
+        create(&node(folder.path())).expect("enrolled");
         let text = refused(&person(folder.path()));
         assert!(
             text.contains("node/n1") && text.contains("person/anna"),
@@ -401,7 +392,7 @@ mod tests {
     #[test]
     fn refuses_to_change_a_finished_enrolment() {
         let folder = tempfile::tempdir().expect("a folder");
-        enrol(&node(folder.path())).expect("enrolled");
+        create(&node(folder.path())).expect("enrolled");
         let moved = Enrol {
             address: Some("other.example.com".to_owned()),
             ..node(folder.path())
@@ -413,7 +404,7 @@ mod tests {
     fn refuses_a_key_that_others_can_read() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        enrol(&arguments).expect("enrolled");
+        create(&arguments).expect("enrolled");
         for name in ["keys/log.key", "tls/tls.key"] {
             let path = arguments.folder.join(name);
             let set = |mode| std::fs::set_permissions(&path, PermissionsExt::from_mode(mode));
@@ -435,9 +426,9 @@ mod tests {
             ..node(folder.path())
         };
         let path = arguments.folder.join("keys/share.passphrase");
-        enrol(&arguments).expect("enrolled");
+        create(&arguments).expect("enrolled");
         let first = file::read_private(&path).expect("private");
-        enrol(&arguments).expect("the same");
+        create(&arguments).expect("the same");
         assert_eq!(file::read_private(&path).expect("private"), first);
     }
 

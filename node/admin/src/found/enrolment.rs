@@ -33,7 +33,8 @@ const LABEL_LEN_MAX: usize = 63;
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
 )]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum PartyRole {
+#[expect(missing_docs, reason = "the command line would show each as help")]
+pub enum PartyRole {
     Node,
     Verifier,
     Sentinel,

@@ -9,20 +9,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use redlatch_client::answer::{EnrolledParty, FoundingPlan, Missing};
-use redlatch_client::{Failure, escape};
+use redlatch_client::Failure;
+use redlatch_client::answer::{EnrolledParty, FoundingPlan};
 use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_RP_ID, approvals_required};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::text;
-use redlatch_terminal::Done;
-use redlatch_terminal::output::{self, Format, note};
 use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
 use redlatch_types::{Canonical, Name};
 
 use super::check::{problems, tolerances, warnings};
 use super::enrolment::{self, Enrolment};
 use super::plan::{self, Passkey, Plan, SentinelRules};
+use crate::Advised;
 use crate::found::init::stops::{all_refs, own_resources};
 
 /// Validity of new certificates.
@@ -34,39 +33,44 @@ pub struct Gather {
     /// The public files of all parties: NAME.enrol from `redlatch enrol`, and the passkeys from `redlatch console
     /// enrol`.
     #[arg(required = true, value_name = "FILES")]
-    files: Vec<PathBuf>,
+    pub files: Vec<PathBuf>,
     /// File for the plan.
     #[arg(long, value_name = "FILE", default_value = "founding.toml")]
-    out: PathBuf,
+    pub out: PathBuf,
     /// Name of the organism, for people.
     #[arg(long, default_value = "production")]
-    name: Name,
+    pub name: Name,
     /// Repository whose branches a gate protects; may be repeated.
     #[arg(long = "repository", value_name = "NAME")]
-    repositories: Vec<Name>,
+    pub repositories: Vec<Name>,
     /// Replace a plan that was edited by hand.
     #[arg(long)]
-    force: bool,
+    pub force: bool,
 }
 
-pub(super) fn run(arguments: &Gather, format: Format) -> Done {
-    let plan = gather(arguments)?;
-    write(&arguments.out, &plan, arguments.force)?;
-    let answer = answer(&arguments.out, &plan);
-    output::print(format, &answer, table)?;
-    if answer.problems.is_empty() {
-        note(&format!(
+/// Writes the plan, also if it has problems. The answer lists them.
+///
+/// # Errors
+/// [`Failure`] if a file is neither an enrolment nor a passkey, or if an edited plan would be lost.
+pub fn gather(request: &Gather) -> Result<Advised<FoundingPlan>, Failure> {
+    let plan = read_all(request)?;
+    write(&request.out, &plan, request.force)?;
+    let answer = answer(&request.out, &plan);
+    let next = match answer.problems.is_empty() {
+        true => format!(
             "next: compare each fingerprint with its owner by voice, read {0}, and sign it: redlatch found sign {0}",
             answer.file
-        ));
-        return Ok(0);
-    }
-    note("next: solve the problems, and run the command again with all files, or edit the plan");
-    Ok(ExitCode::Usage as u8)
+        ),
+        false => {
+            "next: solve the problems, and run the command again with all files, or edit the plan"
+                .to_owned()
+        }
+    };
+    Ok(Advised::new(answer).and(next))
 }
 
 /// Reads all files, and fills in the defaults.
-fn gather(arguments: &Gather) -> Result<Plan, Failure> {
+fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
     let (mut parties, mut keys) = (Vec::new(), Vec::new());
     for path in &arguments.files {
         match read(path)? {
@@ -224,40 +228,10 @@ fn answer(file: &Path, plan: &Plan) -> FoundingPlan {
     }
 }
 
-/// The answer as text for people.
-fn table(answer: &FoundingPlan) -> String {
-    let row = |it: &EnrolledParty| vec![it.party.clone(), it.fingerprint.clone()];
-    let rows: Vec<Vec<String>> = answer.parties.iter().map(row).collect();
-    let mut text = output::table(&["PARTY", "FINGERPRINT"], &rows);
-    text.push('\n');
-    text.push_str(&output::lines(&[
-        ("plan", answer.file.clone()),
-        ("hosts", sentence(&answer.hosts, "host")),
-        ("domains", sentence(&answer.domains, "failure domain")),
-        ("persons", sentence(&answer.persons, "person")),
-    ]));
-    let problems = answer.problems.iter().map(|it| ("problem", it));
-    let warnings = answer.warnings.iter().map(|it| ("warning", it));
-    for (kind, it) in problems.chain(warnings) {
-        text.push_str(&format!("{kind}: {}\n", escape::value(it)));
-    }
-    text
-}
-
-/// Says which single one of a kind may be missing.
-pub(super) fn sentence(missing: &Missing, kind: &str) -> String {
-    let (spare, needed) = (missing.may_be_missing.join(", "), missing.needed.join(", "));
-    match (spare.is_empty(), needed.is_empty()) {
-        (true, _) => format!("no {kind} may be missing"),
-        (false, true) => format!("any single {kind} may be missing"),
-        (false, false) => {
-            format!("one of {spare} may be missing; nothing is decided without {needed}")
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use redlatch_client::answer::Missing;
+
     use super::*;
     use crate::found::check::tests::{complete, passkey};
     use crate::found::enrolment::PartyRole;
@@ -288,11 +262,15 @@ mod tests {
         }
     }
 
+    fn problems_of(request: &Gather) -> Result<usize, Failure> {
+        Ok(gather(request)?.answer.problems.len())
+    }
+
     #[test]
     fn gathers_all_files_into_a_plan_without_problems() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = arguments(folder.path());
-        assert_eq!(run(&arguments, Format::Json), Ok(0));
+        assert_eq!(problems_of(&arguments), Ok(0));
         let plan = plan::read(&arguments.out).expect("a plan");
         assert_eq!(plan, complete());
         assert_eq!(plan.approvals, 1);
@@ -319,20 +297,16 @@ mod tests {
             files: all.files[..2].to_vec(),
             ..arguments(folder.path())
         };
-        assert_eq!(
-            run(&few, Format::Json),
-            Ok(2),
-            "an incomplete plan has problems"
-        );
-        assert_eq!(run(&all, Format::Json), Ok(0));
+        assert_ne!(problems_of(&few).expect("an incomplete plan"), 0);
+        assert_eq!(problems_of(&all), Ok(0));
         let text = std::fs::read_to_string(&all.out).expect("a plan");
         let edited = text.replace("certificate_days = 365", "certificate_days = 90");
         std::fs::write(&all.out, &edited).expect("written");
-        let refused = run(&all, Format::Json).expect_err("it was edited");
+        let refused = problems_of(&all).expect_err("it was edited");
         assert_eq!(refused.code, ExitCode::Usage);
         assert_eq!(std::fs::read_to_string(&all.out).expect("a plan"), edited);
         let forced = Gather { force: true, ..all };
-        assert_eq!(run(&forced, Format::Json), Ok(0));
+        assert_eq!(problems_of(&forced), Ok(0));
         assert_eq!(std::fs::read_to_string(&forced.out).expect("a plan"), text);
     }
 
@@ -382,7 +356,7 @@ mod tests {
                 may_be_missing: names(spare),
                 needed: names(needed),
             };
-            sentence(&missing, "host")
+            missing.sentence("host")
         };
         assert_eq!(missing(&["a"], &[]), "any single host may be missing");
         assert_eq!(missing(&[], &["a"]), "no host may be missing");

@@ -26,49 +26,36 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use redlatch_client::Failure;
-use redlatch_client::answer::CreatedOrganism;
 use redlatch_journal::development::{Parties, genesis_for_benchmarks, genesis_with};
 use redlatch_journal::{EntryId, State};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::{Role, world};
-use redlatch_terminal::Done;
-use redlatch_terminal::output::{self, Format};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{CheckV1, GenesisV1, OrganismKind, ProtectionV1};
-use redlatch_types::{Canonical, Envelope, Name, Refusal};
+use redlatch_types::{Canonical, Envelope, Name};
 
 use certificates::Authority;
 use keys::Keys;
-
-/// Options of `redlatch init`.
-#[derive(Args)]
-pub struct InitArguments {
-    /// Folder for the new development organism. It must be empty or not exist.
-    #[arg(long, value_name = "DIR")]
-    dev: Option<PathBuf>,
-    #[command(flatten)]
-    shape: Shape,
-}
 
 /// Size and names of a development organism.
 #[derive(Args, Clone)]
 pub struct Shape {
     /// Number of nodes: 3 or 5.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=5))]
-    nodes: u8,
+    pub nodes: u8,
     /// Name of the organism.
     #[arg(long, default_value = "dev")]
-    name: Name,
+    pub name: Name,
     /// Name of the repository in which the agent may land commits.
     #[arg(long, default_value = "demo")]
-    pub(crate) repository: Name,
+    pub repository: Name,
     /// Public record of a passkey, from `redlatch console enrol`; may be repeated. The persons of these passkeys are
     /// then the only persons of the organism.
     #[arg(long = "person-key", value_name = "FILE")]
-    person_keys: Vec<PathBuf>,
+    pub person_keys: Vec<PathBuf>,
     /// Whether agents may land below `refs/bench/` by policy, without a ballot.
     #[arg(skip)]
     for_benchmarks: bool,
@@ -132,52 +119,9 @@ impl Shape {
     }
 }
 
-/// Runs `redlatch init`.
-pub fn run(arguments: &InitArguments, format: Format) -> Done {
-    let Some(folder) = &arguments.dev else {
-        let refusal = Refusal::NotSupported;
-        let text = format!(
-            "refused: {}: each key of a production organism must be created where it is used",
-            refusal.code()
-        );
-        return Err(Failure::new(ExitCode::Refused, text)
-            .hint(
-                "begin with redlatch enrol on each host; to try redlatch on this machine, run redlatch init --dev DIR",
-            ));
-    };
-    let made = make(folder, &arguments.shape)?;
-    let answer = CreatedOrganism {
-        folder: folder.display().to_string(),
-        organism: made.organism_id().to_string(),
-        origin: origin(&made).to_string(),
-        development: true,
-    };
-    output::print(format, &answer, |answer| {
-        output::lines(&[
-            (
-                "organism",
-                format!("{} {}", made.organism_name, answer.organism),
-            ),
-            ("origin", answer.origin.clone()),
-            ("folder", answer.folder.clone()),
-            (
-                "policy",
-                folder.join("trust-policy.txt").display().to_string(),
-            ),
-            ("next", format!("redlatch dev {}", folder.display())),
-        ])
-    })?;
-    warn();
-    Ok(0)
-}
-
-/// Warns that this is a development organism.
-pub(crate) fn warn() {
-    output::note(
-        "WARNING: this is a DEVELOPMENT organism. All its keys are on this disk, including those of the\n         \
-             witnesses. Do not protect anything real with it.",
-    );
-}
+/// What people must know about a development organism.
+pub const WARNING: &str = "WARNING: this is a DEVELOPMENT organism. All its keys are on this disk, including those of the\n         \
+    witnesses. Do not protect anything real with it.";
 
 /// Whether the folder is empty or does not exist.
 ///
@@ -328,7 +272,7 @@ fn identities(genesis: &GenesisV1) -> Vec<(Role, String, PathBuf)> {
 }
 
 /// The origin of a new journal, which was never restored.
-pub(crate) fn origin(genesis: &GenesisV1) -> Origin {
+pub fn origin(genesis: &GenesisV1) -> Origin {
     Origin {
         stage: match genesis.kind {
             OrganismKind::Production => Stage::Production,
@@ -528,14 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_production_organisms_and_even_numbers_of_nodes() {
-        let arguments = InitArguments {
-            dev: None,
-            shape: shape(3),
-        };
-        let failure = run(&arguments, Format::Json).expect_err("refused");
-        assert_eq!(failure.code, ExitCode::Refused);
-        assert!(failure.text.contains("not_supported"), "{failure}");
+    fn refuses_even_numbers_of_nodes() {
         let failure = make(&TemporaryFolder::new("even").0, &shape(4)).expect_err("even");
         assert_eq!(failure.code, ExitCode::Usage);
     }

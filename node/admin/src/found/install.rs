@@ -14,7 +14,6 @@ pub(crate) mod public_file;
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::io::{self, BufRead, IsTerminal, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpListener, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -23,21 +22,20 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use rcgen::{KeyPair, PublicKeyData};
-use redlatch_client::Failure;
 use redlatch_client::answer::InstalledParty;
+use redlatch_client::{Failure, Reporter};
 use redlatch_link::config::ENV_PREFIX;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::keys::load_key;
 use redlatch_link::setup;
-use redlatch_terminal::Done;
-use redlatch_terminal::output::{self, Format, note};
 
 use super::admission::AdmissionFile;
 use super::configs::{self, HostSettings, Repository};
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::init::runner::Sandbox;
 
+use crate::Advised;
 use crate::found::init;
 use crate::found::init::verifiers::GitHost;
 use public_file::{CERTIFICATE, PublicFile};
@@ -50,48 +48,48 @@ const STAGING: &str = ".install";
 const NEW_VERSION: &str = ".new";
 
 /// Options of `redlatch install`.
-#[derive(Args)]
+#[derive(Args, Default)]
 pub struct Install {
     /// The bundle that the root has signed, or the file that `redlatch admit` has written.
     #[arg(value_name = "FILE")]
-    bundle: PathBuf,
+    pub bundle: PathBuf,
     /// Folder in which this host was enrolled. All files are written there.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
-    folder: PathBuf,
+    pub folder: PathBuf,
     /// Folder in which the process stores its data. Default: /var/lib/redlatch/data; for a party that only uses the
     /// command-line tool, `state` in --folder.
     #[arg(long, value_name = "DIR")]
-    data: Option<PathBuf>,
+    pub data: Option<PathBuf>,
     /// The file's fingerprint, as its sender reads it out. Without this option the command asks.
     #[arg(long, value_name = "TEXT")]
-    fingerprint: Option<String>,
+    pub fingerprint: Option<String>,
     /// IP address on which the process accepts calls from other hosts, for example 0.0.0.0 in a container. Default: the
     /// enrolled address.
     #[arg(long, value_name = "IP")]
-    listen: Option<IpAddr>,
+    pub listen: Option<IpAddr>,
     /// A repository that a verifier judges or a runner checks, and the path or URL from which it fetches candidates; may be
     /// repeated. For a gate, the repository that it protects.
     #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
-    repository: Vec<Repository>,
+    pub repository: Vec<Repository>,
     /// A verifier fetches added repositories only below this URL or folder; may be repeated. Default: beside each
     /// --repository.
     #[arg(long, value_name = "PREFIX")]
-    fetch_from: Vec<String>,
+    pub fetch_from: Vec<String>,
     /// File with the token for these places, if they use HTTPS.
     #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
+    pub token_file: Option<PathBuf>,
     /// File with the private key for these places, if they use ssh.
     #[arg(long, value_name = "FILE")]
-    ssh_key: Option<PathBuf>,
+    pub ssh_key: Option<PathBuf>,
     /// PEM file with the authority that issued their certificates. Default: the authorities of the system.
     #[arg(long, value_name = "PEM")]
-    authority: Option<PathBuf>,
+    pub authority: Option<PathBuf>,
     /// Also install an admitted gate in this bare repository.
     #[arg(long, value_name = "PATH")]
-    repo: Option<PathBuf>,
+    pub repo: Option<PathBuf>,
     /// Certificate of your company's authority for an admitted party. Default: the party signs its own.
     #[arg(long, value_name = "PEM")]
-    certificate: Option<PathBuf>,
+    pub certificate: Option<PathBuf>,
 }
 
 impl Install {
@@ -147,13 +145,34 @@ fn repository(text: &str) -> Result<Repository, String> {
     })
 }
 
-/// Runs `redlatch install`.
-pub fn run(arguments: &Install, format: Format) -> Done {
-    let public = PublicFile::read(&arguments.bundle)?;
-    let installation = Installation::new(arguments, &public)?;
-    installation.confirm()?;
+/// What `install` has done.
+#[derive(Debug)]
+pub struct Installed {
+    /// The files, and the advice.
+    pub party: Advised<InstalledParty>,
+    /// Why the party's process rejects its configuration. The files stay.
+    pub problem: Option<Failure>,
+}
+
+/// Writes the configuration of this host's party. Without a fingerprint in the request, `confirm` gets the name of the
+/// file's sender, and says whether the sender reads out the reported fingerprint.
+///
+/// # Errors
+/// [`Failure`] if the file is not for this host, or if the fingerprints differ. Nothing has changed then.
+pub fn install(
+    request: &Install,
+    reporter: &Reporter,
+    confirm: impl FnOnce(&str) -> Result<bool, Failure>,
+) -> Result<Installed, Failure> {
+    let public = PublicFile::read(&request.bundle)?;
+    let installation = Installation::new(request, &public)?;
+    installation.confirm(reporter, confirm)?;
     let files = installation.write()?;
     let check = installation.check_by_process();
+    let kept = |name| {
+        format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}")
+    };
+    let advice = files.kept.iter().map(kept).collect();
     let answer = InstalledParty {
         party: installation.party.party(),
         organism: public.genesis().organism_name.to_string(),
@@ -163,38 +182,14 @@ pub fn run(arguments: &Install, format: Format) -> Done {
         kept: files.kept,
         checked: check.as_ref().map(Result::is_ok),
     };
-    output::print(format, &answer, table)?;
-    for name in &answer.kept {
-        note(&format!(
-            "{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}"
-        ));
-    }
-    if let Some(Err(problem)) = check {
+    let problem = check.and_then(Result::err).map(|problem| {
         let text = format!("{} cannot start yet: {problem}", answer.party);
-        return Err(Failure::new(ExitCode::Usage, text)
-            .hint("correct what the message names, then repeat this command"));
-    }
-    note(&format!("next: {}", installation.next_step()));
-    Ok(0)
-}
-
-fn table(answer: &InstalledParty) -> String {
-    let written = match answer.written.is_empty() {
-        true => "nothing: this file is already installed".to_owned(),
-        false => answer.written.join(", "),
-    };
-    let checked = match answer.checked {
-        Some(true) => "the process accepts its configuration",
-        Some(false) => "the process rejects its configuration",
-        None => "not checked: no service of this party is installed here",
-    };
-    output::lines(&[
-        ("party", answer.party.clone()),
-        ("organism", answer.organism.clone()),
-        ("folder", answer.folder.clone()),
-        ("written", written),
-        ("check", checked.to_owned()),
-    ])
+        Failure::new(ExitCode::Usage, text)
+            .hint("correct what the message names, then repeat this command")
+    });
+    let next = format!("next: {}", installation.next_step());
+    let party = Advised { answer, advice }.and_if(problem.is_none(), next);
+    Ok(Installed { party, problem })
 }
 
 /// One party on its host, and the file that it installs.
@@ -276,10 +271,14 @@ impl<'a> Installation<'a> {
     }
 
     /// Compares the file's fingerprint with the one that its sender reads out. Does not ask again for an installed file.
-    fn confirm(&self) -> Result<(), Failure> {
+    fn confirm(
+        &self,
+        reporter: &Reporter,
+        ask: impl FnOnce(&str) -> Result<bool, Failure>,
+    ) -> Result<(), Failure> {
         let (fingerprint, sender) = (self.public.fingerprint(), self.public.sender());
         let organism = &self.public.genesis().organism_name;
-        note(&format!(
+        reporter.notice(format!(
             "organism     {organism}\nfingerprint  {fingerprint}"
         ));
         let is_same = match &self.arguments.fingerprint {
@@ -623,24 +622,6 @@ fn absolute(path: &Path) -> Result<PathBuf, Failure> {
 fn digits(fingerprint: &str) -> String {
     let digits = fingerprint.chars().filter(|it| !it.is_whitespace());
     digits.flat_map(char::to_lowercase).collect()
-}
-
-/// Asks whether the fingerprints are the same. Only the full word `same` counts as yes.
-fn ask(sender: &str) -> Result<bool, Failure> {
-    let stdin = io::stdin();
-    if !stdin.is_terminal() {
-        let text = "cannot ask for the fingerprint: standard input is not a terminal";
-        return Err(Failure::new(ExitCode::Usage, text).hint(format!(
-            "pass the fingerprint that {sender} reads out with --fingerprint"
-        )));
-    }
-    let question = format!("type `same` if {sender} reads out the same fingerprint: ");
-    let _ = write!(io::stderr().lock(), "{question}");
-    let mut line = String::new();
-    stdin.lock().read_line(&mut line).map_err(|error| {
-        Failure::new(ExitCode::Error, format!("cannot read your answer: {error}"))
-    })?;
-    Ok(line.trim() == "same")
 }
 
 #[cfg(test)]

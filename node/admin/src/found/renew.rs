@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Subcommand};
+use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::answer::{InstalledCertificate, IssuedCertificate, IssuedCertificates};
 use redlatch_link::certificate::Leaf;
@@ -18,45 +18,35 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::transport::{Credentials, Tls, read_certificate};
 use redlatch_link::{setup, world};
-use redlatch_terminal::Done;
-use redlatch_terminal::output::{self, Format};
 use redlatch_types::OrganismId;
 
 use super::certificates::{self, Authority};
 use super::enrolment::{self, Enrolment};
 use super::requests;
+use crate::Advised;
 use crate::doctor::configuration::{self, Configuration};
 
 /// The longest validity of a certificate.
 const DAYS_MAX: i64 = 3_650;
-
-/// Commands of `redlatch certificate`.
-#[derive(Subcommand)]
-pub enum CertificateCommand {
-    /// Issue new certificates for enrolled parties, on the machine that has the authority's key.
-    Issue(Issue),
-    /// Replace the certificate of this host with a newer one.
-    Install(Install),
-}
 
 /// Options of `redlatch certificate issue`.
 #[derive(Args)]
 pub struct Issue {
     /// The enrolment file of each party.
     #[arg(required = true, value_name = "ENROLMENT")]
-    enrolments: Vec<PathBuf>,
+    pub enrolments: Vec<PathBuf>,
     /// Folder with the authority's key (ca.key). Without it, --out gets requests for your own authority.
     #[arg(long, value_name = "DIR")]
-    authority: Option<PathBuf>,
+    pub authority: Option<PathBuf>,
     /// The organism's genesis.
     #[arg(long, value_name = "GENESIS")]
-    organism: PathBuf,
+    pub organism: PathBuf,
     /// Folder for the certificates or the requests. Existing ones are replaced.
     #[arg(long, value_name = "DIR")]
-    out: PathBuf,
+    pub out: PathBuf,
     /// Days for which the certificates are valid.
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=DAYS_MAX))]
-    days: u32,
+    pub days: u32,
 }
 
 /// Options of `redlatch certificate install`.
@@ -64,21 +54,21 @@ pub struct Issue {
 pub struct Install {
     /// The new certificate.
     #[arg(value_name = "CERTIFICATE")]
-    certificate: PathBuf,
+    pub certificate: PathBuf,
     /// Folder with the configuration of this host.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
-    folder: PathBuf,
+    pub folder: PathBuf,
 }
 
-/// Runs `redlatch certificate`.
-pub fn run(command: &CertificateCommand, format: Format) -> Done {
-    match command {
-        CertificateCommand::Issue(arguments) => issue(arguments, format),
-        CertificateCommand::Install(arguments) => install(arguments, format),
+/// Issues certificates for enrolled parties, or writes requests for another authority.
+///
+/// # Errors
+/// [`Failure`] if a file cannot be read. Nothing is written then.
+pub fn issue(arguments: &Issue) -> Result<Advised<IssuedCertificates>, Failure> {
+    if !(1..=DAYS_MAX).contains(&arguments.days.into()) {
+        let text = format!("a certificate is valid for 1 to {DAYS_MAX} days");
+        return Err(Failure::new(ExitCode::Usage, text));
     }
-}
-
-fn issue(arguments: &Issue, format: Format) -> Done {
     let organism = setup::read_genesis(&arguments.organism)?;
     let organism = organism.record().organism_id();
     // Read all before writing any, so that a wrong enrolment leaves nothing half done.
@@ -103,11 +93,7 @@ fn issue(arguments: &Issue, format: Format) -> Done {
     let answer = IssuedCertificates {
         certificates: certificates.collect(),
     };
-    output::print(format, &answer, issued_text)?;
-    if arguments.authority.is_none() {
-        output::note(requests::NEXT);
-    }
-    Ok(0)
+    Ok(Advised::new(answer).and_if(arguments.authority.is_none(), requests::NEXT))
 }
 
 /// Issues all certificates, and then writes them.
@@ -131,20 +117,11 @@ fn write_certificates(
     Ok(())
 }
 
-fn issued_text(issued: &IssuedCertificates) -> String {
-    let rows = issued
-        .certificates
-        .iter()
-        .map(|it| vec![it.party.clone(), it.fingerprint.clone(), it.file.clone()]);
-    let headings = ["PARTY", "FINGERPRINT", "FILE"];
-    let table = output::table(&headings, &rows.collect::<Vec<_>>());
-    format!(
-        "{table}\ncompare each fingerprint with the one of the host before you send the certificate; there, run \
-         `redlatch certificate install`\n"
-    )
-}
-
-fn install(arguments: &Install, format: Format) -> Done {
+/// Replaces the certificate of this host with a newer one.
+///
+/// # Errors
+/// [`Failure`] if the host's processes would refuse it, or if it expires no later.
+pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
     let (path, folder) = (&arguments.certificate, &arguments.folder);
     let new = read_certificate(path)?;
     let bytes = file::read_file(path)?;
@@ -174,14 +151,12 @@ fn install(arguments: &Install, format: Format) -> Done {
     for target in &files {
         file::replace_file(target, &bytes, Access::Public)?;
     }
-    let answer = InstalledCertificate {
+    Ok(InstalledCertificate {
         holder,
         files: files.iter().map(|it| it.display().to_string()).collect(),
         expires_at_ms: new.validity().expires_at_ms.into(),
         reload: users.iter().filter_map(reload).collect(),
-    };
-    output::print(format, &answer, installed_text)?;
-    Ok(0)
+    })
 }
 
 fn reload(configuration: &Configuration) -> Option<String> {
@@ -213,18 +188,6 @@ fn check(path: &Path, new: &Leaf, old: &Leaf, tls: &Tls, now_ms: u64) -> Result<
         );
     }
     Ok(())
-}
-
-fn installed_text(installed: &InstalledCertificate) -> String {
-    let mut text = format!(
-        "{} has a certificate until {}\n",
-        installed.holder,
-        output::time(installed.expires_at_ms.0)
-    );
-    for command in &installed.reload {
-        text.push_str(&format!("now run: {command}\n"));
-    }
-    text
 }
 
 #[cfg(test)]
@@ -278,13 +241,13 @@ mod tests {
             self.authority.sign(&params, &self.key).pem()
         }
 
-        fn install(&self, certificate: &str) -> Done {
+        fn install(&self, certificate: &str) -> Result<InstalledCertificate, Failure> {
             self.write("new.pem", certificate);
             let arguments = Install {
                 certificate: self.folder.path().join("new.pem"),
                 folder: self.folder.path().to_owned(),
             };
-            install(&arguments, Format::Json)
+            install(&arguments)
         }
 
         fn in_use(&self) -> Vec<u8> {
@@ -312,12 +275,17 @@ mod tests {
             out: path("later"),
             days: plan.certificate_days,
         };
-        assert_eq!(issue(&arguments, Format::Json), Ok(0));
+        issue(&arguments).expect("requests");
         let names = ["README.txt", "node-n1.ext", "node-n1.pub"];
         for name in names {
             let read = |of: &str| std::fs::read_to_string(path(of).join(name)).expect("a file");
             assert_eq!(read("later"), read("founding"), "{name}");
         }
+        let endless = Issue {
+            days: u32::MAX,
+            ..arguments
+        };
+        assert_eq!(issue(&endless).expect_err("too long").code, ExitCode::Usage);
         let written = std::fs::read_dir(path("later")).expect("a folder");
         assert_eq!(written.count(), names.len());
     }
@@ -326,7 +294,7 @@ mod tests {
     fn installs_a_certificate_that_expires_later() {
         let host = Host::new();
         let newer = host.issue("anna", 2095);
-        assert_eq!(host.install(&newer), Ok(0));
+        host.install(&newer).expect("installed");
         assert_eq!(host.in_use(), newer.as_bytes());
     }
 

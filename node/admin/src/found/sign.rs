@@ -16,9 +16,8 @@ use redlatch_client::{Failure, client, escape};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, Destination, FileError};
 use redlatch_link::world;
-use redlatch_terminal::Done;
-use redlatch_terminal::output::{self, Format};
 use redlatch_types::records::{GenesisV1, PartyCertificate};
+use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
 
 use super::bundle::Bundle;
@@ -26,41 +25,65 @@ use super::certificates::{self, DAY_MS};
 use super::media::Media;
 use super::plan::{self, Plan};
 use super::{check, genesis, requests, terms};
+use crate::advised::{Advised, check_confirmed};
 use crate::found::init::certificates::Authority;
 use crate::found::init::try_genesis;
-use crate::root;
 
 /// 2026-01-01. A clock before this date is wrong.
 const CLOCK_MIN_MS: u64 = 1_767_225_600_000;
 
-#[derive(Args)]
-pub struct SignArguments {
+/// Options of `redlatch found sign`.
+#[derive(Args, Default)]
+#[group(id = "founding")]
+pub struct Sign {
     /// The founding plan, from `redlatch found plan`.
-    plan: PathBuf,
+    pub plan: PathBuf,
     /// Folder for the keys of the root and of the certificate authority. Name two, each on a medium of its own.
     #[arg(long = "root", value_name = "DIR", required = true)]
-    media: Vec<PathBuf>,
+    pub media: Vec<PathBuf>,
     /// Accept a single copy of these keys.
     #[arg(long)]
-    one_copy: bool,
+    pub one_copy: bool,
     /// File for the bundle.
     #[arg(long, value_name = "FILE", required_unless_present = "requests")]
-    out: Option<PathBuf>,
+    pub out: Option<PathBuf>,
     /// Use the company's own certificate authority: write what it needs to this folder, and no bundle yet.
     #[arg(long, value_name = "DIR", conflicts_with_all = ["out", "authority", "certificates"])]
-    requests: Option<PathBuf>,
+    pub requests: Option<PathBuf>,
     /// Certificate of the company's own authority.
     #[arg(long, value_name = "FILE", requires = "certificates")]
-    authority: Option<PathBuf>,
+    pub authority: Option<PathBuf>,
     /// Folder of --requests, to which the authority has added the certificates.
     #[arg(long, value_name = "DIR", requires = "authority")]
-    certificates: Option<PathBuf>,
-    /// Do not ask for confirmation. Use this only if the terms were already read.
-    #[arg(long)]
-    yes: bool,
+    pub certificates: Option<PathBuf>,
 }
 
-pub(super) fn run(arguments: &SignArguments, format: Format) -> Done {
+/// What the root's machine writes.
+enum Target<'a> {
+    Bundle(&'a Path),
+    Requests(&'a Path),
+}
+
+impl Sign {
+    fn target(&self) -> Result<Target<'_>, Failure> {
+        match (&self.out, &self.requests, &self.authority, &self.certificates) {
+            (Some(out), None, None, None) | (Some(out), None, Some(_), Some(_)) => Ok(Target::Bundle(out)),
+            (None, Some(folder), None, None) => Ok(Target::Requests(folder)),
+            _ => Err(Failure::new(ExitCode::Usage, "these options do not fit together")
+                .hint("name only --out, only --requests, or --out with --authority and --certificates")),
+        }
+    }
+}
+
+/// Signs the organism of a plan, if `confirm` accepts its terms.
+///
+/// # Errors
+/// [`Failure`] if the plan has problems, the clock is wrong, or a medium cannot be used.
+pub fn sign(
+    arguments: &Sign,
+    confirm: impl FnOnce(&str) -> Result<bool, Failure>,
+) -> Result<Advised<SignedFounding>, Failure> {
+    let target = arguments.target()?;
     let plan = checked_plan(&arguments.plan)?;
     let now = world::now_unix_ms();
     check_clock(now, &arguments.plan)?;
@@ -73,36 +96,29 @@ pub(super) fn run(arguments: &SignArguments, format: Format) -> Done {
         None => None,
     };
     let created_at = requested.as_ref().map_or(now, |it| it.record().created_at);
-    output::note(&terms::of(&plan, created_at)?);
-    if !arguments.yes && !root::confirmed()? {
-        return Err(Failure::new(
-            ExitCode::Refused,
-            "not confirmed: nothing was signed",
-        ));
-    }
+    check_confirmed(confirm(&terms::of(&plan, created_at)?)?, "signed")?;
     let root = media.root_key()?;
     let genesis = match requested {
         Some(genesis) => genesis,
         None => signed_genesis(&plan, &root, now)?,
     };
-    let answer = match (&arguments.requests, &arguments.out) {
-        (Some(folder), _) => {
+    match target {
+        Target::Requests(folder) => {
             requests::write(folder, genesis.envelope(), &plan)?;
-            answer(genesis.envelope(), folder, None)
+            Ok(Advised::new(answer(genesis.envelope(), folder, None)).and(requests::NEXT))
         }
-        (None, Some(out)) => {
+        Target::Bundle(out) => {
             let (authority, issued) = certify(arguments, &media, &genesis, &plan, now)?;
             let sealed = genesis.envelope().clone();
             let bundle = Bundle::seal(&root, sealed, &plan, authority, issued)?;
             file::create_file(out, &bundle.envelope.to_canonical(), Access::Public)?;
-            answer(&bundle.envelope, out, Some(bundle.fingerprint()))
+            let answer = answer(&bundle.envelope, out, Some(bundle.fingerprint()));
+            Ok(Advised::new(answer).and(
+                "next, on every host: redlatch install BUNDLE; each host shows the same fingerprint\n\
+                 store the media apart from each other, and never connect them to a machine with a network",
+            ))
         }
-        (None, None) => {
-            let text = "no file is named: pass --out";
-            return Err(Failure::new(ExitCode::Usage, text));
-        }
-    };
-    print(&answer, format)
+    }
 }
 
 /// Refuses a path at which no new file can be written.
@@ -114,29 +130,6 @@ fn check_new(path: &Path) -> Result<(), FileError> {
         Some(file) if file.exists() => Err(FileError::Exists { path }),
         Some(_) => Ok(()),
     }
-}
-
-fn print(answer: &SignedFounding, format: Format) -> Done {
-    output::print(format, answer, |answer| {
-        let fingerprint = answer.fingerprint.clone();
-        output::lines(&[
-            ("organism", answer.organism.clone()),
-            ("root", answer.root.clone()),
-            ("file", answer.file.clone()),
-            (
-                "fingerprint",
-                fingerprint.unwrap_or_else(|| "none yet".to_owned()),
-            ),
-        ])
-    })?;
-    output::note(match answer.fingerprint {
-        Some(_) => {
-            "next, on every host: redlatch install BUNDLE; each host shows the same fingerprint\n\
-             store the media apart from each other, and never connect them to a machine with a network"
-        }
-        None => requests::NEXT,
-    });
-    Ok(0)
 }
 
 fn answer(signed: &Envelope, file: &Path, fingerprint: Option<String>) -> SignedFounding {
@@ -173,7 +166,7 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
     if now >= earliest {
         return Ok(());
     }
-    let (now, earliest) = (output::time(now), output::time(earliest));
+    let (now, earliest) = (rfc3339(now), rfc3339(earliest));
     let text =
         format!("the clock of this machine is wrong: it says {now}, which is before {earliest}");
     Err(Failure::new(ExitCode::Usage, text).hint("set it: date --utc --set \"YYYY-MM-DD hh:mm\""))
@@ -190,7 +183,7 @@ fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<Gen
 
 /// The certificate of the authority, and the parties' certificates from it.
 fn certify(
-    arguments: &SignArguments,
+    arguments: &Sign,
     media: &Media,
     genesis: &Signed<GenesisV1>,
     plan: &Plan,
@@ -212,20 +205,16 @@ mod tests {
     use super::super::samples;
     use super::*;
 
-    fn arguments(folder: &Path, out: &str) -> SignArguments {
+    fn arguments(folder: &Path, out: &str) -> Sign {
         let media = ["a", "b"].map(|name| folder.join(name));
         for medium in &media {
             std::fs::create_dir_all(medium).expect("created");
         }
-        SignArguments {
+        Sign {
             plan: folder.join("founding.toml"),
             media: media.into(),
-            one_copy: false,
             out: Some(folder.join(out)),
-            requests: None,
-            authority: None,
-            certificates: None,
-            yes: true,
+            ..Sign::default()
         }
     }
 
@@ -237,8 +226,8 @@ mod tests {
         std::fs::write(folder.join("founding.toml"), text).expect("written");
         let signed = ["one.bundle", "two.bundle"].map(|out| {
             let arguments = arguments(folder, out);
-            assert_eq!(run(&arguments, Format::Json), Ok(0));
-            let again = run(&arguments, Format::Json).expect_err("exists");
+            sign(&arguments, |_| Ok(true)).expect("signed");
+            let again = sign(&arguments, |_| Ok(true)).expect_err("exists");
             assert!(again.text.contains("already exists"), "{again}");
             Bundle::read(&folder.join(out)).expect("a bundle")
         });
@@ -256,10 +245,30 @@ mod tests {
         let text = plan::print(&plan).expect("a plan");
         std::fs::write(folder.join("founding.toml"), text).expect("written");
         let arguments = arguments(folder, "one.bundle");
-        assert!(run(&arguments, Format::Json).is_err());
+        assert!(sign(&arguments, |_| Ok(true)).is_err());
         for medium in &arguments.media {
             let mut files = std::fs::read_dir(medium).expect("a folder");
             assert!(files.next().is_none(), "{}", medium.display());
+        }
+    }
+
+    #[test]
+    fn writes_nothing_without_a_yes_or_with_half_of_an_own_authority() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let folder = folder.path();
+        let text = plan::print(&samples::plan()).expect("a plan");
+        std::fs::write(folder.join("founding.toml"), text).expect("written");
+        let mut request = arguments(folder, "one.bundle");
+        let declined = sign(&request, |terms| {
+            assert!(terms.contains("persons decide everything"), "{terms}");
+            Ok(false)
+        });
+        assert_eq!(declined.expect_err("no yes").code, ExitCode::Refused);
+        request.authority = Some(folder.join("company.pem"));
+        let half = sign(&request, |_| Ok(true)).expect_err("no certificates");
+        assert_eq!(half.code, ExitCode::Usage);
+        for medium in &request.media {
+            assert_eq!(std::fs::read_dir(medium).expect("a folder").count(), 0);
         }
     }
 

@@ -16,14 +16,12 @@ use clap::Args;
 use futures::future::join_all;
 use redlatch_client::answer::{FoundingAnswer, State};
 use redlatch_client::client::time_limit;
-use redlatch_client::{Client, Failure, status};
+use redlatch_client::{Client, Failure, Reporter, status};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::founding::{FoundingNode, Speaker};
 use redlatch_link::transport::status_text;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::WordsResponse;
-use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
 use redlatch_types::founding::{Objection, parties};
 use redlatch_types::records::FoundingWordV1;
 use redlatch_types::{Canonical, Digest, Envelope};
@@ -38,28 +36,27 @@ const ROUND_PAUSE: Duration = Duration::from_secs(2);
 #[derive(Args)]
 pub struct Start {
     /// The bundle that `redlatch found sign` has written.
-    bundle: PathBuf,
+    pub bundle: PathBuf,
     /// Longest wait for the parties and for the first decisions, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
-    wait: u64,
+    pub wait: u64,
 }
 
 /// Arguments of `found agree`.
 #[derive(Args)]
 pub struct Agree {
     /// The bundle that `redlatch found sign` has written.
-    bundle: PathBuf,
+    pub bundle: PathBuf,
 }
 
 /// What the nodes answer, by node.
 type Answers = BTreeMap<String, Result<WordsResponse, Status>>;
 
-/// Opens the bundle, and the client of the same organism.
-fn open(path: &Path, common: &Common, subject: &str) -> Result<(Bundle, Client), Failure> {
+/// Reads a bundle, which must be of the client's organism.
+fn open(path: &Path, client: &Client) -> Result<Bundle, Failure> {
     let bundle = Bundle::read(path)?;
-    let client = common.client(subject)?;
     if *client.genesis == bundle.genesis {
-        return Ok((bundle, client));
+        return Ok(bundle);
     }
     let text = "the configuration belongs to another organism than the bundle";
     Err(Failure::new(ExitCode::Refused, text)
@@ -80,8 +77,8 @@ fn answer(bundle: &Bundle, party: String, begun: bool, missing: Vec<String>) -> 
 ///
 /// # Errors
 /// [`Failure`] if the key belongs to no person of the bundle, or if no node receives the word.
-pub(crate) async fn agree(arguments: &Agree, common: &Common) -> Done {
-    let (bundle, client) = open(&arguments.bundle, common, "approver")?;
+pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, Failure> {
+    let (bundle, reporter) = (open(&request.bundle, client)?, client.reporter());
     let key = client.key()?;
     let mut parties = parties(&bundle.genesis).into_iter();
     let person = parties.find(|it| !it.is_seat && it.key == key.public_key());
@@ -90,7 +87,7 @@ pub(crate) async fn agree(arguments: &Agree, common: &Common) -> Done {
         return Err(Failure::new(ExitCode::Refused, text)
             .hint("pass your own client.toml with --config; seats agree by themselves"));
     };
-    note(&format!(
+    reporter.notice(format!(
         "{} agrees to the beginning of {} with the bundle {}",
         person.name,
         bundle.genesis.organism_name,
@@ -109,7 +106,7 @@ pub(crate) async fn agree(arguments: &Agree, common: &Common) -> Done {
     for (node, result) in nodes.iter().zip(&said) {
         if let Err(status) = result {
             let text = format!("{} did not receive it: {}", node.name, status_text(status));
-            note(&text);
+            reporter.notice(&text);
             first_error.get_or_insert(text);
         }
     }
@@ -122,51 +119,35 @@ pub(crate) async fn agree(arguments: &Agree, common: &Common) -> Done {
         true => Vec::new(),
         false => missing(&bundle, &ask(&nodes).await).into_keys().collect(),
     };
-    let answer = answer(&bundle, person.name, begun, missing);
-    output::print(common.output, &answer, text)?;
-    Ok(0)
-}
-
-fn text(answer: &FoundingAnswer) -> String {
-    let state = match (answer.begun, answer.missing.is_empty()) {
-        (true, _) => "the journal has begun".to_owned(),
-        (false, true) => {
-            "every party has agreed: the operator runs `redlatch found start`".to_owned()
-        }
-        (false, false) => format!("not agreed yet: {}", answer.missing.join(", ")),
-    };
-    let party = answer.party.clone();
-    output::lines(&[
-        ("organism", answer.organism.clone()),
-        ("bundle", answer.bundle.clone()),
-        ("agreed", party),
-        ("state", state),
-    ])
+    Ok(answer(&bundle, person.name, begun, missing))
 }
 
 /// Waits for every party, begins the journal, and waits until the organism can decide.
 ///
 /// # Errors
 /// [`Failure`] that names what is missing when the time is over.
-pub(crate) async fn start(arguments: &Start, common: &Common) -> Done {
-    let (bundle, client) = open(&arguments.bundle, common, "operator")?;
-    let until = Monotonic::now().plus(time_limit(arguments.wait));
-    note(&format!(
+pub async fn start(client: &Client, request: &Start) -> Result<FoundingAnswer, Failure> {
+    let (bundle, reporter) = (open(&request.bundle, client)?, client.reporter());
+    let until = Monotonic::now().plus(time_limit(request.wait));
+    reporter.notice(format!(
         "founding {} with the bundle {}",
         bundle.genesis.organism_name,
         bundle.fingerprint()
     ));
-    begin(&bundle, &client.founding_nodes()?, until).await?;
-    note("the journal has begun; waiting for a leader and the verifiers' key");
-    wait_until_ready(&client, until).await?;
+    begin(&bundle, &client.founding_nodes()?, until, reporter).await?;
+    reporter.notice("the journal has begun; waiting for a leader and the verifiers' key");
+    wait_until_ready(&client.clone(), until).await?;
     let party = client.certificate().0;
-    let answer = answer(&bundle, party, true, Vec::new());
-    output::print(common.output, &answer, text)?;
-    Ok(0)
+    Ok(answer(&bundle, party, true, Vec::new()))
 }
 
 /// Begins the journal on the first node that has all words.
-async fn begin(bundle: &Bundle, nodes: &[FoundingNode], until: Monotonic) -> Result<(), Failure> {
+async fn begin(
+    bundle: &Bundle,
+    nodes: &[FoundingNode],
+    until: Monotonic,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
     let digest = bundle.digest();
     let mut shown = String::new();
     loop {
@@ -189,7 +170,7 @@ async fn begin(bundle: &Bundle, nodes: &[FoundingNode], until: Monotonic) -> Res
                 .hint("nothing has changed; run the same command again"));
         }
         if lacking != shown {
-            note(&format!("waiting for:\n  {lacking}"));
+            reporter.notice(format!("waiting for:\n  {lacking}"));
             shown = lacking;
         }
         world::sleep(ROUND_PAUSE).await;

@@ -5,7 +5,6 @@ use redlatch_terminal::output;
 
 use super::check::tolerances;
 use super::enrolment::{Enrolment, PartyRole};
-use super::gather::sentence;
 use super::genesis;
 use super::plan::Plan;
 
@@ -24,9 +23,9 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
             format!("{created_at}, by the clock of this machine"),
         ),
         ("who decides", decisions(plan)),
-        ("hosts", sentence(&tolerances.hosts, "host")),
-        ("domains", sentence(&tolerances.domains, "failure domain")),
-        ("persons", sentence(&tolerances.persons, "person")),
+        ("hosts", tolerances.hosts.sentence("host")),
+        ("domains", tolerances.domains.sentence("failure domain")),
+        ("persons", tolerances.persons.sentence("person")),
         ("repositories", list(&plan.repositories)),
         ("sentinel allows", list(&plan.sentinel.allowed)),
         ("sentinel forbids", list(&plan.sentinel.forbidden)),

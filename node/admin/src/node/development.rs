@@ -20,25 +20,29 @@ use redlatch_link::file::{self, Access};
 use redlatch_link::keys::create_key;
 use redlatch_link::{Role, setup, world};
 use redlatch_model::config::{ArchiveConfig, KeyFiles, Listen, NodeConfig};
-use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::GenesisV1;
 use redlatch_types::{Name, Refusal};
 
+use crate::Advised;
 use crate::found::init::certificates::Authority;
 use crate::found::init::configs::{ProcessFolder, listen};
 
 /// Options of `redlatch node new`.
-#[derive(Args)]
+#[derive(Args, Default)]
 pub struct New {
     /// Name of the new node. Default: `n` and its number.
-    name: Option<Name>,
+    pub name: Option<Name>,
     /// Number of the new node. No node may ever have had it. Default: the next free number.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
-    number: Option<u64>,
+    pub number: Option<u64>,
 }
 
-pub(super) fn run(new: &New, common: &Common) -> Done {
-    let folder = folder_of(common)?;
+/// Creates one more node in the folder of a development organism.
+///
+/// # Errors
+/// [`Failure`] if the folder has no development organism, or has such a node.
+pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
+    let folder = folder_of(folder)?;
     let genesis = genesis(&folder)?;
     let node_files = configurations(&folder.join("nodes"), "node.toml")?;
     let number = match new.number {
@@ -67,17 +71,10 @@ pub(super) fn run(new: &New, common: &Common) -> Done {
         number: number.into(),
         config: config.display().to_string(),
     };
-    output::print(common.output, &answer, |answer| {
-        output::lines(&[
-            ("node", format!("{} ({})", answer.node, answer.number)),
-            ("config", answer.config.clone()),
-        ])
-    })?;
-    output::note(
+    Ok(Advised::new(answer).and(
         "next: restart all processes of the organism, so that they know the address of the new node; then run\n      \
          redlatch node describe CONFIG > FILE, and redlatch node join FILE",
-    );
-    Ok(0)
+    ))
 }
 
 fn usage(text: String) -> Failure {
@@ -85,11 +82,7 @@ fn usage(text: String) -> Failure {
 }
 
 /// The organism's folder. Refuses folders without a development organism.
-fn folder_of(common: &Common) -> Result<PathBuf, Failure> {
-    let folder = common
-        .dir
-        .as_ref()
-        .ok_or_else(|| usage("no organism folder".to_owned()).hint("pass it with --dir DIR"))?;
+fn folder_of(folder: &Path) -> Result<PathBuf, Failure> {
     if !folder.join("DEVELOPMENT").is_file() {
         let text = format!(
             "refused: {}: {} has no development organism",
@@ -277,7 +270,6 @@ mod tests {
     use redlatch_node::NodeFiles;
 
     use super::*;
-    use redlatch_terminal::output::Format;
 
     /// A folder that is deleted at the end of the test.
     struct TemporaryFolder(PathBuf);
@@ -288,25 +280,13 @@ mod tests {
         }
     }
 
-    fn common(folder: &Path) -> Common {
-        Common {
-            output: Format::Json,
-            deadline: 1,
-            ..Common::of_folder(folder)
-        }
-    }
-
     #[test]
     fn creates_a_complete_node_and_adds_its_address_everywhere() {
         let unique = format!("redlatch-node-new-{}", std::process::id());
         let temporary = TemporaryFolder(std::env::temp_dir().join(unique));
         crate::found::init::make_for_tests(&temporary.0);
-        let new = || New {
-            name: None,
-            number: None,
-        };
-        run(&new(), &common(&temporary.0)).expect("made");
-        run(&new(), &common(&temporary.0)).expect("a second node must be possible");
+        create(&temporary.0, &New::default()).expect("made");
+        create(&temporary.0, &New::default()).expect("a second node must be possible");
         let folder = temporary.0.canonicalize().expect("the folder must exist");
         for (name, number) in [("n4", 4), ("n5", 5)] {
             let config = load(&folder.join("nodes").join(name).join("node.toml")).expect("valid");
@@ -342,7 +322,7 @@ mod tests {
             std::env::temp_dir().join(format!("redlatch-node-none-{}", std::process::id())),
         );
         std::fs::create_dir(&temporary.0).expect("made");
-        let failure = folder_of(&common(&temporary.0)).expect_err("refused");
+        let failure = folder_of(&temporary.0).expect_err("refused");
         assert_eq!(failure.code, ExitCode::Refused);
         assert!(failure.text.contains("not_supported"), "{failure}");
     }

@@ -27,7 +27,7 @@ struct NodeFile {
 }
 
 /// Builds the record of a node from its files. A new node joins as a learner.
-pub(super) fn of(files: &NodeFiles) -> RosterNode {
+pub fn of(files: &NodeFiles) -> RosterNode {
     RosterNode {
         node_id: files.node_id,
         name: files.name.clone(),
@@ -41,7 +41,7 @@ pub(super) fn of(files: &NodeFiles) -> RosterNode {
 }
 
 /// Formats the record as TOML.
-pub(super) fn text(node: &RosterNode) -> String {
+pub fn text(node: &RosterNode) -> String {
     let RosterNode {
         node_id,
         name,

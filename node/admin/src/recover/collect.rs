@@ -15,14 +15,12 @@ use redlatch_client::answer::Collected;
 use redlatch_client::snapshot::folder::{
     Lock, SignedHead, lock_saved, replay, replay_under, signed_head,
 };
-use redlatch_client::{Client, Failure};
+use redlatch_client::{Client, Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::replay::Replay;
 use redlatch_link::exit::ExitCode;
 use redlatch_node::salvage::StoppedNode;
 use redlatch_node::{StartFailure, data_folder};
-use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
 use redlatch_tiles::TileFolder;
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;
@@ -36,34 +34,52 @@ use super::findings::{FindingsV1, check_writable};
 use super::known::{Known, add_revocations, add_revoked_keys};
 use super::survivors::Answers;
 use super::tail::{Tail, contradiction};
+use crate::Advised;
 
 /// Options of `redlatch recover collect`.
-#[derive(Args)]
+#[derive(Args, Default)]
 pub struct Collect {
     /// Folder with the backup. The findings are stored in its folder `recovery`.
-    folder: PathBuf,
+    pub folder: PathBuf,
     /// Data folder of a node that is stopped on this host; may be repeated. Reads also the end of its log, which a
     /// running node does not show. With this option no other party is asked.
     #[arg(long = "store", value_name = "DATA")]
-    stores: Vec<PathBuf>,
+    pub stores: Vec<PathBuf>,
+    /// What people know about lost leaves.
     #[command(flatten)]
-    known: Known,
+    pub known: Known,
 }
 
-pub(super) async fn run(arguments: &Collect, common: &Common) -> Done {
+/// Stores in a backup what survivors and people know beyond it. `operator` opens the client that asks the parties. It
+/// is not called if the request names stores.
+///
+/// # Errors
+/// [`Failure`] if the folder has no backup of this organism, or if two parties contradict each other.
+pub async fn collect(
+    operator: impl FnOnce() -> Result<Client, Failure>,
+    arguments: &Collect,
+    reporter: &Reporter,
+) -> Result<Advised<Collected>, Failure> {
     // Check every input first, because deciding the leaves again takes long.
-    let (_lock, head) = lock_backup(&arguments.folder)?;
+    let (_lock, head) = lock_backup(&arguments.folder, reporter)?;
     arguments.known.check_files()?;
     let organism = head.checkpoint.origin.organism;
     let folders: BTreeSet<&PathBuf> = arguments.stores.iter().collect();
-    let stores = folders.into_iter().map(|it| open_store(it, organism));
+    let stores = folders
+        .into_iter()
+        .map(|it| open_store(it, organism, reporter));
     let stores: Vec<StoppedNode> = stores.collect::<Result<_, _>>()?;
     let mut client = None;
     if stores.is_empty() {
-        let client = client.insert(common.current_client("operator").await?);
+        let client = client.insert(
+            operator()?
+                .with_reporter(reporter.clone())
+                .for_call()
+                .await?,
+        );
         check_organism(&arguments.folder, &head, client)?;
     }
-    let backup = Backup::read(&arguments.folder)?;
+    let backup = Backup::read(&arguments.folder, reporter)?;
     let mut answers = Answers::default();
     let mut rosters = Vec::new();
     if let Some(client) = &client {
@@ -77,30 +93,28 @@ pub(super) async fn run(arguments: &Collect, common: &Common) -> Done {
     }
     let has_no_head = arguments.stores.is_empty() && answers.heads.is_empty();
     let collected = backup.collect(answers, &rosters, &arguments.known)?;
-    output::print(common.output, &collected, text)?;
-    if has_no_head {
-        note(
+    let has_lost = collected.lost.0 > 0;
+    Ok(Advised::new(collected)
+        .and_if(
+            has_no_head,
             "no party has shown a signed head, so more leaves may be lost than this says: start a verifier, and check \
              [verifiers] in the configuration of this operator",
-        );
-    }
-    if collected.lost.0 > 0 {
-        note(
+        )
+        .and_if(
+            has_lost,
             "name what you know about the lost leaves: a receipt (--receipt FILE), a revoked subject (--revoked NAME), \
              a revoked key (--revoked-key ID), an act of the root (--act FILE). A stopped node may have more in its \
              log (--store DATA-FOLDER, on its host)",
-        );
-    }
-    note("next: redlatch recover draft BACKUP --reason TEXT --out DRAFT");
-    Ok(0)
+        )
+        .and("next: redlatch recover draft BACKUP --reason TEXT --out DRAFT"))
 }
 
 /// Locks a backup in which findings will be stored. Returns the lock and the signed head.
 ///
 /// # Errors
 /// [`Failure`] if the path is not a backup, or if its folder is read-only.
-pub(super) fn lock_backup(path: &Path) -> Result<(File, SignedHead), Failure> {
-    let lock = lock_saved(path, Lock::Write, &output::reporter())?;
+pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<(File, SignedHead), Failure> {
+    let lock = lock_saved(path, Lock::Write, reporter)?;
     let folder = TileFolder::new(path);
     let head = signed_head(&folder)?;
     check_writable(&folder)?;
@@ -126,7 +140,11 @@ pub(super) fn check_organism(
 ///
 /// # Errors
 /// [`Failure`] if the store cannot be read, or belongs to another organism.
-pub(super) fn open_store(data: &Path, organism: OrganismId) -> Result<StoppedNode, Failure> {
+pub(super) fn open_store(
+    data: &Path,
+    organism: OrganismId,
+    reporter: &Reporter,
+) -> Result<StoppedNode, Failure> {
     let node = StoppedNode::open(data)?;
     if let Err(StartFailure::SecondGenesis { .. }) = data_folder::check(data, organism) {
         let text = format!("{} has the journal of another organism", data.display());
@@ -134,37 +152,12 @@ pub(super) fn open_store(data: &Path, organism: OrganismId) -> Result<StoppedNod
             .hint("name the data folder of a node of the backup's organism"));
     }
     if node.has_damaged_log() {
-        note(&format!(
+        reporter.notice(format!(
             "{}: its log is damaged, and is read up to the damage. Read the other disks too: they may have more",
             data.display()
         ));
     }
     Ok(node)
-}
-
-fn text(answer: &Collected) -> String {
-    let names = |names: &[String]| match names.is_empty() {
-        true => "none".to_owned(),
-        false => names.join(", "),
-    };
-    let last_red = answer.last_red.map_or_else(
-        || "unknown".to_owned(),
-        |red| format!("{red}; {} not closed", answer.open_reds),
-    );
-    output::lines(&[
-        ("backup", format!("{} leaves", answer.backup)),
-        (
-            "kept",
-            format!("{} leaves, with those of survivors", answer.kept),
-        ),
-        (
-            "lost",
-            format!("{} leaves that nobody can show", answer.lost),
-        ),
-        ("last RED", last_red),
-        ("answered", names(&answer.answered)),
-        ("no answer", names(&answer.silent)),
-    ])
 }
 
 /// A backup whose leaves were decided again.
@@ -173,6 +166,7 @@ pub(super) struct Backup {
     /// The journal, and the history in which the backup ends.
     origin: Origin,
     replay: Replay,
+    reporter: Reporter,
 }
 
 impl Backup {
@@ -180,14 +174,15 @@ impl Backup {
     ///
     /// # Errors
     /// [`Failure`] if the folder has no backup, or if nodes and witnesses have not signed its leaves.
-    pub(super) fn read(path: &Path) -> Result<Backup, Failure> {
+    pub(super) fn read(path: &Path, reporter: &Reporter) -> Result<Backup, Failure> {
         let folder = TileFolder::new(path);
         let head = signed_head(&folder)?;
-        let replay = replay_under(&folder, &head, &output::reporter())?;
+        let replay = replay_under(&folder, &head, reporter)?;
         Ok(Backup {
             folder,
             origin: head.checkpoint.origin,
             replay,
+            reporter: reporter.clone(),
         })
     }
 
@@ -224,7 +219,7 @@ impl Backup {
         let data = node.data();
         let (backup, size) = (self.head(), node.size()?);
         let replay = match size < backup.size {
-            true => replay(&self.folder, Some(size), &output::reporter())?,
+            true => replay(&self.folder, Some(size), &self.reporter)?,
             false => self.replay.clone(),
         };
         let mut tail = Tail::applied(node.leaves(backup.size)?);
@@ -249,7 +244,7 @@ impl Backup {
         let (_, replay) = known.decide(replay, &no_heads)?;
         if size < backup.size && replay.state().kept() != backup {
             // The entries in its log are older, or were never committed.
-            note(&format!(
+            self.reporter.notice(format!(
                 "{} has nothing that the backup lacks",
                 data.display()
             ));
@@ -257,7 +252,7 @@ impl Backup {
         }
         tail.leaves.extend_from_slice(new);
         tail.log_end = Some((end.term, end.index));
-        note(&format!(
+        self.reporter.notice(format!(
             "{}: {} leaves more than the backup, {} of them from the end of its log",
             data.display(),
             tail.leaves.len(),
@@ -274,7 +269,7 @@ impl Backup {
             return Ok(new());
         };
         if findings.history < history {
-            note(&format!(
+            self.reporter.notice(format!(
                 "the earlier findings are about history {} and are replaced",
                 findings.history
             ));
@@ -381,9 +376,9 @@ impl Backup {
         for roster in rosters {
             findings.add_roster(roster);
         }
-        known.add_to(&mut findings, &state, receipts)?;
-        add_revocations(&mut findings, &state, &answers.revoked);
-        add_revoked_keys(&mut findings, &state, &answers.revoked_keys);
+        known.add_to(&mut findings, &state, receipts, &self.reporter)?;
+        add_revocations(&mut findings, &state, &answers.revoked, &self.reporter);
+        add_revoked_keys(&mut findings, &state, &answers.revoked_keys, &self.reporter);
         let sentinel = last_sentinel(&state, &earlier_acts(&state, &findings)?)?;
         let last_red = findings.outboxes.get(&sentinel);
         self.folder.store_survivors(backup.size, &tail.leaves)?;

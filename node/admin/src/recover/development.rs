@@ -3,12 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use redlatch_client::Failure;
+use redlatch_client::{Failure, Reporter};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::keys;
 use redlatch_model::config::NodeConfig;
 use redlatch_terminal::Common;
-use redlatch_terminal::output::note;
 use redlatch_tiles::TileFolder;
 use redlatch_types::records::RootActV1;
 use redlatch_types::{Envelope, Signed};
@@ -33,29 +32,24 @@ pub(crate) async fn sign_act(
     folder: &Path,
     backup: &Path,
     nodes: &[(String, NodeConfig)],
-    common: &Common,
+    reporter: &Reporter,
     confirm: impl FnOnce() -> Result<(), Failure>,
 ) -> Result<Signed<RootActV1>, Failure> {
-    let (_lock, head) = lock_backup(backup)?;
-    let common = Common {
-        config: None,
-        dir: Some(folder.to_owned()),
-        subject: None,
-        ..common.clone()
-    };
-    let client = common.client("operator")?;
+    let (_lock, head) = lock_backup(backup, reporter)?;
+    let client = Common::of_folder(folder).client("operator")?;
+    let client = client.with_reporter(reporter.clone());
     check_organism(backup, &head, &client)?;
     let root = keys::load_key(&folder.join("authority").join("root.key"))?;
     confirm()?;
     let backup_folder = TileFolder::new(backup);
-    let backup = Backup::read(backup)?;
+    let backup = Backup::read(backup, reporter)?;
     let mut answers = Answers::default();
     for (name, node) in nodes {
-        match open_store(&node.data, head.checkpoint.origin.organism) {
+        match open_store(&node.data, head.checkpoint.origin.organism, reporter) {
             Ok(store) => answers.tails.push(backup.read_store(&store).await?),
             // The node has lost its disk.
             Err(failure) if failure.code == ExitCode::Usage => {
-                note(&format!("{name}: {}", failure.text));
+                reporter.notice(format!("{name}: {}", failure.text));
             }
             Err(failure) if failure.code == ExitCode::Error => {
                 let data = node.data.display();
@@ -72,7 +66,7 @@ pub(crate) async fn sign_act(
     let rosters = [client.rosters().roster().clone()];
     let collected = backup.collect(answers, &rosters, &Known::default())?;
     if collected.lost.0 > 0 {
-        note(&format!("{} leaves are lost", collected.lost));
+        reporter.notice(format!("{} leaves are lost", collected.lost));
     }
     let (state, mut findings) = backup.into_kept()?;
     let changes = Changes::with_reason("restored from a backup");

@@ -6,18 +6,16 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use redlatch_client::Failure;
 use redlatch_client::answer::DraftedAct;
 use redlatch_client::client::random;
 use redlatch_client::in_force::InForce;
 use redlatch_client::snapshot::folder::{Lock, lock_saved};
+use redlatch_client::{Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{Access, FileError};
 use redlatch_model::view;
-use redlatch_terminal::Done;
-use redlatch_terminal::output::{self, Format, note};
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::{ADMISSION_LEVEL, VOTERS_MIN};
 use redlatch_types::records::{
@@ -29,33 +27,39 @@ use redlatch_types::{
 
 use super::collect::{Backup, collected};
 use super::findings::FindingsV1;
+use crate::Advised;
 use crate::node::record;
+use crate::root::SIGN_NEXT;
 use crate::root::draft::{Changes, Draft, usage};
 
-#[derive(Args)]
-pub struct DraftArguments {
+/// Options of `redlatch recover draft`.
+#[derive(Args, Default)]
+pub struct DraftRecovery {
     /// Folder with the backup, after `redlatch recover collect`.
-    folder: PathBuf,
+    pub folder: PathBuf,
     /// File for the draft; `-` is standard output.
     #[arg(long, value_name = "FILE")]
-    out: PathBuf,
+    pub out: PathBuf,
     /// A node whose keys are lost, and the record of the node that replaces it, as printed by `redlatch node describe`;
     /// may be repeated.
     #[arg(long = "node", value_name = "NAME=FILE", value_parser = replaced_node)]
-    nodes: Vec<ReplacedNode>,
+    pub nodes: Vec<ReplacedNode>,
     /// Number of the new history. Default: the next one. Choose a higher one if a host was already restored with
     /// another act.
     #[arg(long, value_name = "NUMBER")]
-    history: Option<u64>,
+    pub history: Option<u64>,
+    /// What else the act changes.
     #[command(flatten)]
-    changes: Changes,
+    pub changes: Changes,
 }
 
 /// A value of `--node`.
 #[derive(Clone, Debug, PartialEq)]
-struct ReplacedNode {
-    name: String,
-    record: PathBuf,
+pub struct ReplacedNode {
+    /// The node whose keys are lost.
+    pub name: String,
+    /// The file with the record of its successor.
+    pub record: PathBuf,
 }
 
 fn replaced_node(text: &str) -> Result<ReplacedNode, String> {
@@ -67,10 +71,17 @@ fn replaced_node(text: &str) -> Result<ReplacedNode, String> {
     })
 }
 
-pub(super) fn run(arguments: &DraftArguments, format: Format) -> Done {
-    let out = output::destination(&arguments.out)?;
+/// Drafts the act that begins a new history after what was collected.
+///
+/// # Errors
+/// [`Failure`] if nothing was collected, or if the nodes would refuse the act.
+pub fn draft_act(
+    arguments: &DraftRecovery,
+    reporter: &Reporter,
+) -> Result<Advised<DraftedAct>, Failure> {
+    let out = reporter.destination(&arguments.out)?;
     // Check every input first, because deciding the leaves again takes long.
-    let _lock = lock_saved(&arguments.folder, Lock::Read, &output::reporter())?;
+    let _lock = lock_saved(&arguments.folder, Lock::Read, reporter)?;
     collected(&TileFolder::new(&arguments.folder))?;
     if out.file().is_some_and(std::path::Path::exists) {
         let path = arguments.out.clone();
@@ -80,7 +91,7 @@ pub(super) fn run(arguments: &DraftArguments, format: Format) -> Done {
     for node in &arguments.nodes {
         replaced.push((node.name.as_str(), record::read(&node.record)?));
     }
-    let (state, findings) = Backup::read(&arguments.folder)?.into_kept()?;
+    let (state, findings) = Backup::read(&arguments.folder, reporter)?.into_kept()?;
     let history = arguments.history;
     let draft = draft(&state, &findings, &arguments.changes, &replaced, history)?;
     check(state, &draft)?;
@@ -89,21 +100,14 @@ pub(super) fn run(arguments: &DraftArguments, format: Format) -> Done {
         act: draft.act.number.into(),
         file: arguments.out.display().to_string(),
     };
-    output::print(format, &answer, |answer| {
-        output::lines(&[
-            ("act", answer.act.to_string()),
-            ("draft", answer.file.clone()),
-        ])
-    })?;
-    if !findings.silent.is_empty() {
-        note(&format!(
-            "these parties did not say what they know: {}. If you can start one of them, run redlatch recover collect \
-             again before the root signs",
-            findings.silent.join(", ")
-        ));
-    }
-    note("next, on the machine with the root key: redlatch root sign DRAFT --key KEY --out ACT");
-    Ok(0)
+    let silent = format!(
+        "these parties did not say what they know: {}. If you can start one of them, run redlatch recover collect \
+         again before the root signs",
+        findings.silent.join(", ")
+    );
+    Ok(Advised::new(answer)
+        .and_if(!findings.silent.is_empty(), silent)
+        .and(SIGN_NEXT))
 }
 
 /// Builds the act that begins the next history after the leaves of `state`.

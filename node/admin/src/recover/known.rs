@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use redlatch_client::Failure;
+use redlatch_client::{Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file;
-use redlatch_terminal::output::note;
 use redlatch_tiles::original_text;
 use redlatch_types::event::Event;
 use redlatch_types::policy::{Policy, RequiredSigners};
@@ -22,26 +21,26 @@ use crate::root;
 
 /// What people know about lost leaves.
 #[derive(Args, Default)]
-pub(crate) struct Known {
+pub struct Known {
     /// A signed act of the root that was submitted; may be repeated. So a replaced key stays replaced. Also the act of
     /// an earlier recovery, if the nodes have run since and no later backup exists. An act that the backup has changes
     /// nothing.
     #[arg(long = "act", value_name = "FILE")]
-    acts: Vec<PathBuf>,
+    pub acts: Vec<PathBuf>,
     /// A receipt of a lost leaf; may be repeated. It proves a revocation, a new key, another roster, an act of the
     /// root, or only how long the journal was.
     #[arg(long = "receipt", value_name = "FILE")]
-    receipts: Vec<PathBuf>,
+    pub receipts: Vec<PathBuf>,
     /// A subject that was revoked, or whose key must not be used any more; may be repeated.
     #[arg(long, value_name = "NAME")]
-    revoked: Vec<SubjectId>,
+    pub revoked: Vec<SubjectId>,
     /// An approval key that was revoked; may be repeated.
     #[arg(long = "revoked-key", value_name = "ID")]
-    revoked_keys: Vec<HumanKeyId>,
+    pub revoked_keys: Vec<HumanKeyId>,
     /// The client key that a person had last; may be repeated. Needed if a receipt and an act of the root name
     /// different keys, and it is unknown which came later.
     #[arg(long = "last-key", value_name = "NAME=HEX", value_parser = last_key)]
-    last_keys: Vec<(SubjectId, PublicKey)>,
+    pub last_keys: Vec<(SubjectId, PublicKey)>,
 }
 
 fn last_key(text: &str) -> Result<(SubjectId, PublicKey), String> {
@@ -98,6 +97,7 @@ impl Known {
         findings: &mut FindingsV1,
         state: &State,
         receipts: Vec<(Event, Verified)>,
+        reporter: &Reporter,
     ) -> Result<(), Failure> {
         for (event, proven) in receipts {
             match event {
@@ -110,7 +110,7 @@ impl Known {
                 Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
                     findings.add_roster(&roster);
                 }
-                lost => note(&format!("leaf {} is lost: {}", proven.index, lost.word())),
+                lost => reporter.notice(format!("leaf {} is lost: {}", proven.index, lost.word())),
             }
         }
         let Some(governance) = &state.authority.governance else {
@@ -155,6 +155,7 @@ pub(super) fn add_revocations(
     findings: &mut FindingsV1,
     state: &State,
     remembered: &BTreeMap<SubjectId, (u64, String)>,
+    reporter: &Reporter,
 ) {
     let Some(governance) = &state.authority.governance else {
         return;
@@ -168,7 +169,7 @@ pub(super) fn add_revocations(
         // After an earlier recovery, people may have enrolled a lost name again.
         let subject = revoked(governance, &persons, name, *at).ok();
         if let Some(subject) = subject.filter(|it| it.created_at <= *at) {
-            note(&format!("{verifier} remembers that {name} was revoked"));
+            reporter.notice(format!("{verifier} remembers that {name} was revoked"));
             findings.add_subject(subject);
         }
     }
@@ -179,6 +180,7 @@ pub(super) fn add_revoked_keys(
     findings: &mut FindingsV1,
     state: &State,
     remembered: &BTreeMap<HumanKeyId, String>,
+    reporter: &Reporter,
 ) {
     let persons = lost_persons(findings);
     let kept = state
@@ -191,7 +193,7 @@ pub(super) fn add_revoked_keys(
     for key in keys.filter(|it| it.revoked_at_optional.is_none()) {
         let (id, person) = (key.id(), &key.subject_id);
         if let Some(verifier) = remembered.get(&id) {
-            note(&format!(
+            reporter.notice(format!(
                 "{verifier} remembers that key {id} of {person} was revoked"
             ));
             findings.add_revoked_key(id);

@@ -11,13 +11,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_client::tail::{self, Next};
-use redlatch_client::{Client, Failure};
+use redlatch_client::{Client, Failure, Reporter};
 use redlatch_link::transport;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
-use redlatch_terminal::output::note;
 use redlatch_types::note::Note;
 use redlatch_types::records::BootClaimV1;
 use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, SubjectId};
@@ -53,14 +52,16 @@ pub(super) struct Answers {
 
 impl Answers {
     /// Notes whether a party has answered, and returns the answer.
-    fn take<T>(&mut self, party: &str, answer: Result<T, String>) -> Option<T> {
+    fn take<T>(&mut self, client: &Client, party: &str, answer: Result<T, String>) -> Option<T> {
         match answer {
             Ok(answer) => {
                 self.answered.push(party.to_owned());
                 Some(answer)
             }
             Err(why) => {
-                note(&format!("{party}: no answer: {why}"));
+                client
+                    .reporter()
+                    .notice(format!("{party}: no answer: {why}"));
                 self.silent.push(party.to_owned());
                 None
             }
@@ -93,13 +94,14 @@ impl Answers {
                 }
                 status => status.map_err(|error| error.to_string()),
             };
-            let Some(status) = self.take(name, status) else {
+            let Some(status) = self.take(client, name, status) else {
                 continue;
             };
             has_leader |= status.role == "leader";
-            self.heads.extend(parsed_head(name, &status.witnessed));
+            self.heads
+                .extend(parsed_head(client.reporter(), name, &status.witnessed));
             let leaves = leaves_of(client, name, from..status.tree_size).await?;
-            note(&format!(
+            client.reporter().notice(format!(
                 "{name}: {} leaves, {} more than the backup",
                 status.tree_size,
                 leaves.len()
@@ -107,7 +109,7 @@ impl Answers {
             self.tails.push(Tail::applied(leaves));
         }
         if has_leader {
-            note(
+            client.reporter().notice(
                 "a leader runs, so a majority may not be lost: check redlatch status before you go on. \
                  A single lost node needs no recovery: docs/runbook/lost-node.md",
             );
@@ -124,10 +126,11 @@ impl Answers {
         let (verifiers, sentinel) =
             futures::join!(join_all(questions), ask_sentinel(client, until));
         for (name, answer) in names.iter().zip(verifiers) {
-            let Some(answer) = self.take(name, answer) else {
+            let Some(answer) = self.take(client, name, answer) else {
                 continue;
             };
-            self.heads.extend(parsed_head(name, &answer.head));
+            self.heads
+                .extend(parsed_head(client.reporter(), name, &answer.head));
             let claim = Envelope::from_canonical(&answer.claim).ok();
             let claim = claim.and_then(|claim| claim.open::<BootClaimV1>().ok());
             let numbers = claim.map_or(0, |claim| {
@@ -149,7 +152,7 @@ impl Answers {
             }
         }
         let name = client.rosters().roster().sentinel.name.to_string();
-        if let Some(answer) = self.take(&name, sentinel) {
+        if let Some(answer) = self.take(client, &name, sentinel) {
             self.open_reds = answer.entries.len();
             let root = <[u8; 32]>::try_from(answer.head_root).map_or(Digest::ZERO, Digest);
             let key = <[u8; 32]>::try_from(answer.sentinel_key).map(PublicKey);
@@ -231,13 +234,13 @@ async fn answer_of<T, F: Future<Output = Result<Response<T>, Status>>>(
 }
 
 /// The head that a party shows. Empty text means that it has none.
-fn parsed_head(party: &str, text: &str) -> Option<Note> {
+fn parsed_head(reporter: &Reporter, party: &str, text: &str) -> Option<Note> {
     if text.is_empty() {
         return None;
     }
     let head = Note::parse(text);
     if let Err(why) = &head {
-        note(&format!("{party}: its last head is ignored: {why}"));
+        reporter.notice(format!("{party}: its last head is ignored: {why}"));
     }
     head.ok()
 }

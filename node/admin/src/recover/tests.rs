@@ -43,7 +43,7 @@ fn saved(world: &World) -> (tempfile::TempDir, TileFolder) {
 }
 
 fn backup(folder: &TileFolder) -> Backup {
-    Backup::read(folder.path()).expect("a good backup")
+    Backup::read(folder.path(), &redlatch_client::Reporter::default()).expect("a good backup")
 }
 
 /// The act of the root that follows from what was collected. The nodes accept it.

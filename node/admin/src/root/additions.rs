@@ -19,34 +19,34 @@ use super::draft::usage;
 
 /// The builds and repositories to add.
 #[derive(Args, Default)]
-pub(super) struct Additions {
+pub struct Additions {
     /// Another build that the sentinel may run: the executable, or its SHA-256; may be repeated. An act that only adds
     /// builds freezes nothing.
     #[arg(long = "add-sentinel-build", value_name = "FILE|DIGEST", value_parser = build)]
     #[arg(requires = "sentinel_builds_file")]
-    add_sentinel_builds: Vec<Build>,
+    pub add_sentinel_builds: Vec<Build>,
     /// The list of builds that the sentinel may run now. The new list is written beside it, as FILE.new.
     #[arg(long, value_name = "FILE", requires = "add_sentinel_builds")]
-    sentinel_builds_file: Option<PathBuf>,
+    pub sentinel_builds_file: Option<PathBuf>,
     /// Another build that the actuator may run: the executable, or its SHA-256; may be repeated.
     #[arg(long = "add-actuator-build", value_name = "FILE|DIGEST", value_parser = build)]
     #[arg(requires = "actuator_builds_file")]
-    add_actuator_builds: Vec<Build>,
+    pub add_actuator_builds: Vec<Build>,
     /// The list of builds that the actuator may run now. The new list is written beside it, as FILE.new.
     #[arg(long, value_name = "FILE", requires = "add_actuator_builds")]
-    actuator_builds_file: Option<PathBuf>,
+    pub actuator_builds_file: Option<PathBuf>,
     /// The sentinel's new policy, if its `[rules]` only allow more repositories: what `redlatch-sentinel config policy`
     /// prints with the new configuration. An act that only adds repositories freezes nothing.
     #[arg(long, value_name = "FILE", requires = "sentinel_policy_file")]
-    add_sentinel_policy: Option<PathBuf>,
+    pub add_sentinel_policy: Option<PathBuf>,
     /// The sentinel's policy now: what `redlatch-sentinel config policy` prints with the current configuration.
     #[arg(long, value_name = "FILE", requires = "add_sentinel_policy")]
-    sentinel_policy_file: Option<PathBuf>,
+    pub sentinel_policy_file: Option<PathBuf>,
 }
 
 /// A build to add.
 #[derive(Clone, Debug)]
-enum Build {
+pub enum Build {
     /// Its SHA-256.
     Known(Digest),
     /// Its executable.
@@ -122,6 +122,16 @@ impl Additions {
     pub(super) fn read(&self, roster: &RosterV1) -> Result<Vec<Addition>, Failure> {
         let sentinel = (&self.sentinel_builds_file, &self.add_sentinel_builds);
         let actuator = (&self.actuator_builds_file, &self.add_actuator_builds);
+        let is_half =
+            |(file, builds): (&Option<PathBuf>, &Vec<Build>)| file.is_some() == builds.is_empty();
+        if is_half(sentinel)
+            || is_half(actuator)
+            || self.sentinel_policy_file.is_some() != self.add_sentinel_policy.is_some()
+        {
+            return Err(usage(
+                "each addition needs both the file in force and what is added",
+            ));
+        }
         let mut additions = Vec::new();
         for (party, (file, builds)) in [(&roster.sentinel, sentinel), (&roster.actuator, actuator)]
         {
@@ -239,6 +249,16 @@ mod tests {
         sentinel.builds_digest = Digest::of(list.as_bytes());
         rules.kernel.sentinel_identity_binary_policy_digest = sentinel.pin_digest();
         rules
+    }
+
+    #[test]
+    fn refuses_an_addition_without_the_file_in_force() {
+        let additions = Additions {
+            add_actuator_builds: vec![build(&"22".repeat(32)).expect("a digest")],
+            ..Additions::default()
+        };
+        let failure = additions.read(&with_list("").roster).err();
+        assert!(failure.is_some_and(|it| it.text.contains("the file in force")));
     }
 
     #[test]

@@ -22,56 +22,57 @@ use super::additions::{Addition, Additions, Pin};
 
 /// The changes in an act. Everything that is not named stays the same.
 #[derive(Args, Default)]
-pub(crate) struct Changes {
+pub struct Changes {
     /// Reason for the act, for people.
     #[arg(long)]
-    reason: String,
+    pub reason: String,
     /// New public key of the root itself.
     #[arg(long, value_name = "HEX")]
-    root_key: Option<PublicKey>,
+    pub root_key: Option<PublicKey>,
     /// Public record of a person's new approval key, as written by `redlatch authenticator`; may be repeated. The act
     /// revokes all earlier approval keys. A class of keys instead allows this class: hardware (device-bound), platform
     /// (synced) or software (file).
     #[arg(long = "person-key", value_name = "FILE|CLASS", value_parser = person_key)]
-    person_keys: Vec<PersonKey>,
+    pub person_keys: Vec<PersonKey>,
     /// New client key of a person or operator, or a new person; may be repeated. One value has all arguments of
     /// `redlatch propose subject enrol`: "NAME --key HEX", and for a new person also --kind human and --scope.
     #[arg(long = "person-subject", value_name = "SUBJECT", value_parser = proposal::Subject::from_words)]
-    person_subjects: Vec<Subject>,
+    pub person_subjects: Vec<Subject>,
     /// Digest of the verified-boot policy.
     #[arg(long, value_name = "HEX")]
-    verified_boot: Option<Digest>,
+    pub verified_boot: Option<Digest>,
     /// Public signing key of a new sentinel, which replaces the current one.
     #[arg(long, value_name = "HEX")]
-    sentinel_key: Option<PublicKey>,
+    pub sentinel_key: Option<PublicKey>,
     /// Public signing key of a new actuator, which replaces the current one.
     #[arg(long, value_name = "HEX")]
-    actuator_key: Option<PublicKey>,
+    pub actuator_key: Option<PublicKey>,
     /// Digest of the list of builds that the sentinel may run.
     #[arg(long, value_name = "HEX")]
-    sentinel_builds: Option<Digest>,
+    pub sentinel_builds: Option<Digest>,
     /// Digest of the sentinel's policy.
     #[arg(long, value_name = "HEX")]
-    sentinel_policy: Option<Digest>,
+    pub sentinel_policy: Option<Digest>,
     /// Digest of the list of builds that the actuator may run.
     #[arg(long, value_name = "HEX")]
-    actuator_builds: Option<Digest>,
+    pub actuator_builds: Option<Digest>,
     /// Digest of the actuator's policy.
     #[arg(long, value_name = "HEX")]
-    actuator_policy: Option<Digest>,
+    pub actuator_policy: Option<Digest>,
     /// Digest of the list of builds that a verifier may run; may be repeated.
     #[arg(long = "verifier-builds", value_name = "NAME=HEX", value_parser = named)]
-    verifier_builds: Vec<(VerifierId, Digest)>,
+    pub verifier_builds: Vec<(VerifierId, Digest)>,
     /// Digest of a verifier's policy; may be repeated.
     #[arg(long = "verifier-policy", value_name = "NAME=HEX", value_parser = named)]
-    verifier_policies: Vec<(VerifierId, Digest)>,
+    pub verifier_policies: Vec<(VerifierId, Digest)>,
+    /// Builds and repositories to add.
     #[command(flatten)]
-    pub(super) additions: Additions,
+    pub additions: Additions,
 }
 
 /// A value of `--person-key`.
 #[derive(Clone, Debug, PartialEq)]
-enum PersonKey {
+pub enum PersonKey {
     /// An allowed class of protection.
     Class(AttestationClass),
     /// The file with the public record of a key.
@@ -101,7 +102,7 @@ pub(crate) fn usage(text: impl Into<String>) -> Failure {
 
 impl Changes {
     /// An act that names only its reason.
-    pub(crate) fn with_reason(reason: &str) -> Changes {
+    pub fn with_reason(reason: &str) -> Changes {
         Changes {
             reason: reason.to_owned(),
             ..Changes::default()

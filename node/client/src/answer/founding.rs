@@ -44,6 +44,20 @@ pub struct Missing {
     pub needed: Vec<String>,
 }
 
+impl Missing {
+    /// Says which single one of a kind may be missing.
+    pub fn sentence(&self, kind: &str) -> String {
+        let (spare, needed) = (self.may_be_missing.join(", "), self.needed.join(", "));
+        match (spare.is_empty(), needed.is_empty()) {
+            (true, _) => format!("no {kind} may be missing"),
+            (false, true) => format!("any single {kind} may be missing"),
+            (false, false) => {
+                format!("one of {spare} may be missing; nothing is decided without {needed}")
+            }
+        }
+    }
+}
+
 /// `found sign`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct SignedFounding {

@@ -261,7 +261,7 @@ impl Verification<'_> {
             ));
         }
         let (attest, reporter) = (self.attest(repo, &commit)?, client.reporter());
-        let destination = attest::destination(&log, reporter)?;
+        let destination = reporter.destination(&log)?;
         let command = contract.target.clone();
         let checked = attest::check(
             &attest,

@@ -82,25 +82,17 @@ impl Host {
 
     fn arguments(&self) -> Install {
         Install {
-            bundle: PathBuf::new(),
             folder: self.folder.path().to_owned(),
             data: Some(self.path("data")),
             fingerprint: Some(self.bundle.fingerprint()),
-            listen: None,
-            repository: Vec::new(),
-            fetch_from: Vec::new(),
-            token_file: None,
-            ssh_key: None,
-            authority: None,
-            repo: None,
-            certificate: None,
+            ..Install::default()
         }
     }
 
     fn install_with(&self, arguments: &Install) -> Result<InstalledFiles, Failure> {
         let public = PublicFile::Bundle(Box::new(self.bundle.clone()));
         let installation = Installation::new(arguments, &public)?;
-        installation.confirm()?;
+        installation.confirm(&Reporter::default(), |_| Ok(false))?;
         installation.write()
     }
 
@@ -284,6 +276,11 @@ fn compares_the_fingerprint_without_blanks_and_capitals() {
     };
     let wrong = given(format!("{fingerprint} 0"));
     host.assert_refused(&wrong, "the fingerprint is not the one");
+    let unconfirmed = Install {
+        fingerprint: None,
+        ..host.arguments()
+    };
+    host.assert_refused(&unconfirmed, "the fingerprint is not the one");
     let typed = fingerprint.replace(' ', "").to_uppercase();
     host.install_with(&given(typed)).expect("the same");
 }

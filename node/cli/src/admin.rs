@@ -1,0 +1,47 @@
+//! The commands of those who run an organism. `redlatch-admin` does their work.
+
+pub(crate) mod found;
+pub(crate) mod host;
+#[cfg(feature = "host")]
+pub(crate) mod node;
+#[cfg(feature = "host")]
+pub(crate) mod recover;
+pub(crate) mod root;
+
+use clap::Args;
+use redlatch_admin::Advised;
+use redlatch_client::Failure;
+use redlatch_client::answer::Answer;
+use redlatch_terminal::{Common, Done, output, screen};
+
+// The option of a command that signs with the root's key.
+#[derive(Args)]
+pub(crate) struct Confirmation {
+    /// Do not ask for confirmation. Use this only if the terms were already read.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Confirmation {
+    /// Shows the terms, and asks the person. Only the full word `sign` counts as yes.
+    fn ask(&self, terms: &str) -> Result<bool, Failure> {
+        output::note(terms);
+        Ok(self.yes || ask("type `sign` to sign", "sign")?)
+    }
+}
+
+fn ask(question: &str, word: &str) -> Result<bool, Failure> {
+    screen::check_terminal()?;
+    screen::is_confirmed(question, word)
+}
+
+/// Prints an answer, and then its advice on standard error.
+fn print<T: Answer>(
+    common: &Common,
+    advised: &Advised<T>,
+    text: impl FnOnce(&T) -> String,
+) -> Done {
+    common.print(&advised.answer, text)?;
+    advised.advice.iter().for_each(|it| output::note(it));
+    Ok(0)
+}

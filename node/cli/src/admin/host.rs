@@ -1,0 +1,168 @@
+//! `redlatch install`, `certificate` and `doctor`.
+
+use clap::Subcommand;
+use redlatch_admin::doctor::{self, Doctor};
+use redlatch_admin::found::{self, Install, Installed, renew};
+use redlatch_client::answer::{
+    Diagnosis, InstalledCertificate, InstalledParty, IssuedCertificates,
+};
+use redlatch_client::{ExitCode, Failure, Unsuccessful};
+use redlatch_terminal::{Common, Done, output, screen};
+
+use super::print;
+
+/// The exit code of `doctor` if something is wrong.
+const EXIT_TROUBLES: u8 = 1;
+
+#[derive(Subcommand)]
+pub(crate) enum CertificateCommand {
+    /// Issue new certificates for enrolled parties, on the machine that has the authority's key.
+    Issue(renew::Issue),
+    /// Replace the certificate of this host with a newer one.
+    Install(renew::Install),
+}
+
+pub(crate) fn install(request: &Install, common: &Common) -> Done {
+    let Installed { party, problem } =
+        found::install(request, &output::reporter(), is_same_fingerprint)?;
+    let done = common.print_result(Unsuccessful::unless(problem, party.answer), installed_text);
+    party.advice.iter().for_each(|it| output::note(it));
+    done
+}
+
+/// Asks whether the fingerprints are the same. Only the full word `same` counts as yes.
+fn is_same_fingerprint(sender: &str) -> Result<bool, Failure> {
+    screen::check_terminal().map_err(|_| {
+        let text = "cannot ask for the fingerprint: standard input is not a terminal";
+        Failure::new(ExitCode::Usage, text).hint(format!(
+            "pass the fingerprint that {sender} reads out with --fingerprint"
+        ))
+    })?;
+    screen::is_confirmed(
+        &format!("type `same` if {sender} reads out the same fingerprint"),
+        "same",
+    )
+}
+
+pub(crate) fn certificate(command: &CertificateCommand, common: &Common) -> Done {
+    match command {
+        CertificateCommand::Issue(request) => print(common, &renew::issue(request)?, issued_text),
+        CertificateCommand::Install(request) => {
+            common.print(&renew::install(request)?, certificate_text)
+        }
+    }
+}
+
+pub(crate) async fn doctor(request: &Doctor, common: &Common) -> Done {
+    let diagnosis = doctor::diagnose(request).await;
+    common.print(&diagnosis, diagnosis_text)?;
+    Ok(if diagnosis.healthy { 0 } else { EXIT_TROUBLES })
+}
+
+fn installed_text(answer: &InstalledParty) -> String {
+    let written = match answer.written.is_empty() {
+        true => "nothing: this file is already installed".to_owned(),
+        false => answer.written.join(", "),
+    };
+    let checked = match answer.checked {
+        Some(true) => "the process accepts its configuration",
+        Some(false) => "the process rejects its configuration",
+        None => "not checked: no service of this party is installed here",
+    };
+    output::lines(&[
+        ("party", answer.party.clone()),
+        ("organism", answer.organism.clone()),
+        ("folder", answer.folder.clone()),
+        ("written", written),
+        ("check", checked.to_owned()),
+    ])
+}
+
+fn issued_text(issued: &IssuedCertificates) -> String {
+    let rows = issued
+        .certificates
+        .iter()
+        .map(|it| vec![it.party.clone(), it.fingerprint.clone(), it.file.clone()]);
+    let headings = ["PARTY", "FINGERPRINT", "FILE"];
+    let table = output::table(&headings, &rows.collect::<Vec<_>>());
+    format!(
+        "{table}\ncompare each fingerprint with the one of the host before you send the certificate; there, run \
+         `redlatch certificate install`\n"
+    )
+}
+
+fn certificate_text(installed: &InstalledCertificate) -> String {
+    let mut text = format!(
+        "{} has a certificate until {}\n",
+        installed.holder,
+        output::time(installed.expires_at_ms.0)
+    );
+    for command in &installed.reload {
+        text.push_str(&format!("now run: {command}\n"));
+    }
+    text
+}
+
+fn diagnosis_text(diagnosis: &Diagnosis) -> String {
+    let mut text = match diagnosis.healthy {
+        true => format!("nothing is wrong in {}\n", diagnosis.folder),
+        false => {
+            let rows = diagnosis.troubles.iter().flat_map(|it| {
+                let severity = it.severity.word().to_owned();
+                let next = format!("next: {}", it.next);
+                [
+                    vec![severity, it.place.clone(), it.what.clone()],
+                    vec![String::new(), String::new(), next],
+                ]
+            });
+            output::table(&["STATE", "WHERE", "WHAT"], &rows.collect::<Vec<_>>())
+        }
+    };
+    if diagnosis.peers.is_empty() {
+        return text;
+    }
+    let rows = diagnosis.peers.iter().map(|it| {
+        let build = it.build_id.as_ref().and_then(|it| it.get(..12));
+        let skew = it.clock_skew_ms.map(|it| format!("{it} ms"));
+        let answers = if it.answered { "yes" } else { "no" };
+        vec![
+            it.name.clone(),
+            it.address.clone(),
+            answers.to_owned(),
+            build.unwrap_or("-").to_owned(),
+            skew.unwrap_or_else(|| "-".to_owned()),
+        ]
+    });
+    let headings = ["PEER", "ADDRESS", "ANSWERS", "BUILD", "CLOCK"];
+    text.push('\n');
+    text.push_str(&output::table(&headings, &rows.collect::<Vec<_>>()));
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_client::answer::{Severity, Trouble};
+
+    use super::*;
+
+    #[test]
+    fn shows_each_finding_with_its_next_step() {
+        let trouble = |severity, what: &str| Trouble {
+            severity,
+            place: "node.toml".to_owned(),
+            what: what.to_owned(),
+            next: "repair it".to_owned(),
+        };
+        let mut troubles = vec![trouble(Severity::Soon, "a"), trouble(Severity::Broken, "b")];
+        troubles.sort();
+        let shown = diagnosis_text(&Diagnosis {
+            folder: "/etc/redlatch".to_owned(),
+            healthy: false,
+            troubles,
+            peers: Vec::new(),
+        });
+        let words: Vec<&str> = shown.split_whitespace().collect();
+        let found = "broken node.toml b next: repair it soon node.toml a next: repair it";
+        assert!(words.join(" ").ends_with(found), "{shown}");
+    }
+}

@@ -1,0 +1,140 @@
+//! `redlatch node`.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use redlatch_admin::node::{self, record};
+use redlatch_client::client::time_limit;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::config;
+use redlatch_terminal::proposal::{self, Proposal};
+use redlatch_terminal::{Common, Done, output};
+
+use super::print;
+
+#[derive(Subcommand)]
+pub(crate) enum NodeCommand {
+    /// Check or print a node's configuration.
+    Config {
+        /// What to do with the file.
+        #[command(subcommand)]
+        command: ConfigCommand,
+    },
+    /// Print the public record of a node, made from its configuration, as input for `node join`.
+    Describe {
+        /// The node's configuration file.
+        file: PathBuf,
+    },
+    /// Create the keys, certificate and configuration of a new node (development organisms only).
+    New(node::New),
+    /// Propose that a node joins. It first becomes a learner, which has no vote.
+    Join {
+        /// Output of `node describe` from the node's host.
+        file: PathBuf,
+        /// Lifetime and event id of the proposal.
+        #[command(flatten)]
+        proposal: Proposal,
+    },
+    /// Propose that a learner becomes a voter.
+    Promote {
+        /// Name of the node.
+        node: String,
+        /// Do not check first whether the node has the current journal.
+        #[arg(long)]
+        unseen: bool,
+        /// Lifetime and event id of the proposal.
+        #[command(flatten)]
+        proposal: Proposal,
+    },
+    /// Propose that a node leaves the organism.
+    Remove {
+        /// Name of the node.
+        node: String,
+        /// Lifetime and event id of the proposal.
+        #[command(flatten)]
+        proposal: Proposal,
+    },
+    /// Wait until a node that lost its disk has rejoined.
+    Rejoin {
+        /// Name of the node. Start it with `--set rejoin=true`.
+        node: String,
+        /// How long to wait, in seconds.
+        #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+        wait: u64,
+    },
+}
+
+#[derive(Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Check the configuration file and every file that it names.
+    Check {
+        /// The node's configuration file.
+        file: PathBuf,
+    },
+    /// Print the effective configuration.
+    Print {
+        /// The node's configuration file.
+        file: PathBuf,
+    },
+}
+
+pub(crate) async fn run(command: &NodeCommand, common: &Common) -> Done {
+    let client = || common.client("operator");
+    let write = |text: String| output::write_text(&text).map(|_| 0);
+    let proposed = match command {
+        NodeCommand::Join { file, proposal } => {
+            node::join(&client()?, file, proposal.terms()).await
+        }
+        NodeCommand::Promote {
+            node,
+            unseen,
+            proposal,
+        } => node::promote(&client()?, node, *unseen, proposal.terms()).await,
+        NodeCommand::Remove { node, proposal } => {
+            node::remove(&client()?, node, proposal.terms()).await
+        }
+        NodeCommand::Config { command } => return write(config_text(command)?),
+        NodeCommand::Describe { file } => {
+            return write(record::text(&record::of(&node::files(file)?)));
+        }
+        NodeCommand::New(request) => return create(request, common),
+        NodeCommand::Rejoin { node, wait } => return rejoin(node, *wait, common).await,
+    };
+    common.print_answered(&proposed?, proposal::text)
+}
+
+fn config_text(command: &ConfigCommand) -> Result<String, Failure> {
+    Ok(match command {
+        ConfigCommand::Print { file } => config::print(&node::configuration(file)?)?,
+        ConfigCommand::Check { file } => {
+            let files = node::files(file)?;
+            let identity = files.credentials.identity().short();
+            format!("ok: {identity} of organism {}\n", files.organism)
+        }
+    })
+}
+
+fn create(request: &node::New, common: &Common) -> Done {
+    let Some(folder) = &common.dir else {
+        return Err(
+            Failure::new(ExitCode::Usage, "no organism folder").hint("pass it with --dir DIR")
+        );
+    };
+    print(common, &node::create(folder, request)?, |it| {
+        output::lines(&[
+            ("node", format!("{} ({})", it.node, it.number)),
+            ("config", it.config.clone()),
+        ])
+    })
+}
+
+async fn rejoin(name: &str, wait: u64, common: &Common) -> Done {
+    let rejoined = node::await_rejoin(&common.client("operator")?, name, time_limit(wait)).await?;
+    print(common, &rejoined, |it| {
+        output::lines(&[
+            ("node", format!("{} ({})", it.node, it.number)),
+            ("seat", it.seat.clone()),
+            ("roster", it.roster_epoch.to_string()),
+        ])
+    })
+}

@@ -1,0 +1,108 @@
+//! `redlatch recover` and `redlatch restore`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use redlatch_admin::recover::{self, Collect, DraftRecovery};
+use redlatch_admin::restore;
+use redlatch_client::answer::{Collected, RestoredStores};
+use redlatch_client::{ExitCode, Failure};
+use redlatch_link::config::{self, Sources};
+use redlatch_terminal::{Common, Done, RESERVED, output};
+
+use super::root::draft_text;
+use super::{ask, print};
+
+#[derive(Subcommand)]
+pub(crate) enum RecoverCommand {
+    /// Ask every survivor what a backup lacks, and store it in the backup. Repeat it when you learn more.
+    Collect(Collect),
+    /// Draft the act of the root that begins a new history after a backup.
+    Draft(Box<DraftRecovery>),
+}
+
+#[derive(Args)]
+pub(crate) struct Restore {
+    /// Folder with the backup.
+    backup: PathBuf,
+    /// The signed act of the root that begins the new history. Pass the node's configuration with --config. A
+    /// development organism (--dir) needs no act.
+    act: Option<PathBuf>,
+    /// Do not ask for confirmation.
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(crate) async fn run(command: &RecoverCommand, common: &Common) -> Done {
+    let reporter = &output::reporter();
+    match command {
+        RecoverCommand::Collect(request) => {
+            let collected =
+                recover::collect(|| common.client("operator"), request, reporter).await?;
+            print(common, &collected, collected_text)
+        }
+        RecoverCommand::Draft(request) => {
+            output::keep_apart(&request.out);
+            print(common, &recover::draft_act(request, reporter)?, draft_text)
+        }
+    }
+}
+
+pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
+    let (backup, reporter) = (&arguments.backup, &output::reporter());
+    let confirm = || Ok(arguments.yes || ask("type `restore` to begin a new history", "restore")?);
+    let restored = match (&arguments.act, &common.dir) {
+        (Some(act), _) => {
+            let sources = Sources::of_process(common.config.as_deref(), RESERVED)?;
+            restore::node(&config::load(&sources)?, backup, act, reporter, confirm)?
+        }
+        (None, Some(folder)) => {
+            restore::development_organism(folder, backup, reporter, confirm).await?
+        }
+        (None, None) => {
+            let text = "no act of the root: it says which leaves stay, and what was revoked";
+            return Err(Failure::new(ExitCode::Usage, text).hint(
+                "make one: redlatch recover collect BACKUP, then redlatch recover draft and redlatch root sign",
+            ));
+        }
+    };
+    print(common, &restored, restored_text)
+}
+
+fn collected_text(answer: &Collected) -> String {
+    let names = |names: &[String]| match names.is_empty() {
+        true => "none".to_owned(),
+        false => names.join(", "),
+    };
+    let last_red = answer.last_red.map_or_else(
+        || "unknown".to_owned(),
+        |red| format!("{red}; {} not closed", answer.open_reds),
+    );
+    output::lines(&[
+        ("backup", format!("{} leaves", answer.backup)),
+        (
+            "kept",
+            format!("{} leaves, with those of survivors", answer.kept),
+        ),
+        (
+            "lost",
+            format!("{} leaves that nobody can show", answer.lost),
+        ),
+        ("last RED", last_red),
+        ("answered", names(&answer.answered)),
+        ("no answer", names(&answer.silent)),
+    ])
+}
+
+fn restored_text(answer: &RestoredStores) -> String {
+    let old = match answer.old_stores.is_empty() {
+        true => "none".to_owned(),
+        false => format!("moved to {}", answer.old_stores.join(", ")),
+    };
+    output::lines(&[
+        ("history", answer.history.to_string()),
+        ("leaves", answer.leaves.to_string()),
+        ("digest", answer.digest.clone()),
+        ("old store", old),
+    ])
+}
