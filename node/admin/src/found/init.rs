@@ -148,7 +148,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
         return Err(Failure::new(ExitCode::Usage, text)
             .hint("choose an empty folder; an existing organism is never written over"));
     }
-    if shape.nodes.is_multiple_of(2) {
+    if !matches!(shape.nodes, 3 | 5) {
         return Err(
             Failure::new(ExitCode::Usage, "an organism needs 3 or 5 nodes")
                 .hint("four nodes tolerate no more failures than three"),
@@ -472,8 +472,10 @@ mod tests {
     }
 
     #[test]
-    fn refuses_even_numbers_of_nodes() {
-        let failure = make(&TemporaryFolder::new("even").0, &shape(4)).expect_err("even");
-        assert_eq!(failure.code, ExitCode::Usage);
+    fn refuses_other_numbers_of_nodes_than_3_and_5() {
+        for nodes in [1, 4, 7] {
+            let failure = make(&TemporaryFolder::new("number").0, &shape(nodes)).expect_err("no");
+            assert_eq!(failure.code, ExitCode::Usage);
+        }
     }
 }
