@@ -9,6 +9,7 @@ use rand_core::RngCore;
 use redlatch_journal::IndexKey;
 use redlatch_link::nodes::{CallError, Retry};
 use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1::OpenLanding;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::command::RawCommand;
@@ -55,6 +56,29 @@ impl Gate {
             &origin,
             &marker,
         )?)
+    }
+
+    /// Fetches the intent of an open landing, and checks its proof. Returns `None` if the landing has another executor.
+    pub(crate) async fn own_landing(
+        &self,
+        landing: &OpenLanding,
+    ) -> Result<Option<(Box<SovereignActionIntentV1>, Permit)>, GateError> {
+        let digest = landing.intent_digest[..]
+            .try_into()
+            .map_err(|_| Refusal::UnknownIntent)?;
+        let digest = IntentDigest(Digest(digest));
+        let intent = self.frozen(digest).await?;
+        let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
+        if intent.executor_subject_id_optional.as_ref() != Some(&self.identity().subject) {
+            return Ok(None);
+        }
+        let wanted = Move {
+            reference: land.resource.reference.clone(),
+            old: land.old.clone(),
+            new: land.new.clone(),
+        };
+        let permit = self.permit(&wanted, digest).await?;
+        Ok(Some((intent, permit)))
     }
 
     /// Fetches the proven commit marker that the nodes show for an intent. The caller compares it with the intent.

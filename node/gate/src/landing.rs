@@ -283,6 +283,51 @@ pub async fn settle(
     settle_except(gate, repository, state, None).await
 }
 
+/// Settles the claims that the journal has and the gate's state has lost, as after a restore of its disk. Returns how
+/// many stay open.
+///
+/// Without the stored claim, the gate cannot tell whether the push is over. So it reports only *done*.
+///
+/// # Errors
+/// [`GateError`] if a ref cannot be read or a report fails.
+pub async fn settle_unstored(
+    gate: &Gate,
+    repository: &impl Repository,
+    state: &GateState<impl Store>,
+) -> Result<usize, GateError> {
+    // Nodes of an earlier build do not list the open landings.
+    let work = gate.work(false, Vec::new()).await.unwrap_or_default();
+    let stored = state.claims()?;
+    let unstored = work.landings.iter().filter(|landing| {
+        let is_its_claim = |it: &OpenClaim| it.intent.0.0[..] == landing.intent_digest;
+        landing.is_claimed && !stored.iter().any(is_its_claim)
+    });
+    let mut still_open = 0;
+    for landing in unstored {
+        let permit = match gate.own_landing(landing).await {
+            Ok(Some((_, permit))) => permit,
+            Ok(None) | Err(GateError::Refused(Refused::EndedHistory)) => continue,
+            Err(error) => return Err(error),
+        };
+        let open = OpenClaim {
+            stage: Stage::LetThrough,
+            ..OpenClaim::of(&permit, &gate.scope().await?, PusherId::default())
+        };
+        let head = repository.head(&open.reference)?;
+        if let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::MayStillMove) {
+            report_outcome(gate, state, &open, (outcome, head), COMPARED).await?;
+            continue;
+        }
+        still_open += 1;
+        let (reference, transaction) = (&open.reference, open.id());
+        gate.notify(&format!(
+            "the gate has lost its claim of {reference}, and the commit is not there. If no push is running, a person \
+             frees the ref: redlatch propose resolve {transaction} failed"
+        ));
+    }
+    Ok(still_open)
+}
+
 /// Settles every claim except that of `current`, the push that the gate is about to let through.
 /// Fails if another push of the same ref is still in progress.
 async fn settle_except(

@@ -18,7 +18,7 @@ use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_service::store::Store;
 use redlatch_types::records::{RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, Text};
-use redlatch_types::{Bytes, Digest, IntentDigest, Refusal};
+use redlatch_types::{Bytes, Refusal};
 
 use crate::gate::Gate;
 use crate::landing::{PendingWork, let_through, reconcile, report_outcome, settle};
@@ -230,21 +230,10 @@ async fn land(
     state: &GateState<impl Store>,
     landing: &v1::OpenLanding,
 ) -> Result<(), GateError> {
-    let digest = landing.intent_digest[..]
-        .try_into()
-        .map_err(|_| Refusal::UnknownIntent)?;
-    let digest = IntentDigest(Digest(digest));
-    let intent = gate.frozen(digest).await?;
-    let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
-    if intent.executor_subject_id_optional.as_ref() != Some(&gate.identity().subject) {
+    let Some((intent, permit)) = gate.own_landing(landing).await? else {
         return Ok(());
-    }
-    let wanted = Move {
-        reference: land.resource.reference.clone(),
-        old: land.old.clone(),
-        new: land.new.clone(),
     };
-    let permit = gate.permit(&wanted, digest).await?;
+    let wanted = &permit.wanted;
     let open = OpenClaim::of(&permit, &gate.scope().await?, pusher_of(&permit));
     let is_known = state.claims()?.iter().any(|it| it.id() == open.id());
     if landing.is_claimed && !is_known {

@@ -31,7 +31,7 @@ const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Identifies the process of one push, so that no later process on this host can be mistaken for
 /// it. One host serves a repository.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct PusherId {
     /// Boot id of the running kernel.

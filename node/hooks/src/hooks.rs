@@ -16,7 +16,9 @@ use redlatch_client::git::ObjectId;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX, enrolled};
 use redlatch_gate::state::PusherId;
-use redlatch_gate::{GateError, PendingWork, Refused, check_head, let_through, reconcile, settle};
+use redlatch_gate::{
+    GateError, PendingWork, Refused, check_head, let_through, reconcile, settle, settle_unstored,
+};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::waiting::waiting_for;
 use redlatch_link::world::Monotonic;
@@ -320,7 +322,8 @@ pub(crate) async fn reconcile_now(
     let gate = &configured.gate;
     let repository = Repository::open(repository)?;
     let state = configured.state(gate.bounds().deadline).await?;
-    let pending = reconcile(gate, &repository, &state).await?;
+    let mut pending = reconcile(gate, &repository, &state).await?;
+    pending.claims += settle_unstored(gate, &repository, &state).await?;
     // Nodes of an earlier build or level know nothing of drift.
     if let Ok(survey) = gate.survey(|| repository.refs()).await {
         let _ = gate.report_survey(&survey, |_| {}).await;

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
-use redlatch_gate::{GateError, PendingWork, is_due, reconcile};
+use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::world;
 use redlatch_service::diagnostics::{
@@ -169,7 +169,9 @@ impl Watch<'_> {
             return Ok(None);
         }
         let state = self.configured.state(gate.bounds().deadline).await?;
-        reconcile(gate, &repository, &state).await.map(Some)
+        let mut pending = reconcile(gate, &repository, &state).await?;
+        pending.claims += settle_unstored(gate, &repository, &state).await?;
+        Ok(Some(pending))
     }
 
     fn record_success(&mut self, pending: Option<PendingWork>) {

@@ -67,6 +67,8 @@ pub struct Shared {
     pub world: World,
     /// Without a view, every status says that the scope is free.
     pub view: Option<View>,
+    /// Lists the work of a gate. Without it, the nodes answer like those of an earlier build.
+    pub gate_work: Option<fn(&Authority, &Name, &v1::GateWorkRequest) -> v1::GateWorkResponse>,
     /// Runs before a node applies a command, with the node's number and the caller's role.
     pub before_command: fn(&mut Shared, u64, Role, &[u8]),
     /// If set, all nodes answer commands with this reply, and do not apply them.
@@ -200,6 +202,7 @@ impl Cluster {
         Cluster(Arc::new(Mutex::new(Shared {
             world,
             view: None,
+            gate_work: None,
             before_command: |_, _, _, _| {},
             fixed_reply: None,
             decides: false,

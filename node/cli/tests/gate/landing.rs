@@ -329,6 +329,24 @@ async fn the_next_landing_succeeds_after_a_push_was_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_gate_that_has_lost_a_claim_reports_only_a_landing_that_the_ref_shows() {
+    let bench = Bench::new().await;
+    bench.cluster.lock().gate_work = Some(redlatch_model::gates::work);
+    let [a, b, _] = bench.first_commits();
+    let intent = bench.committed(MAIN, a, b);
+    bench.land_with_paused_git((intent, b, MAIN), || {
+        std::fs::remove_dir_all(bench.at("state")).expect("the gate's state");
+        let shown = bench.reconcile().ok();
+        assert!(shown.contains("\"open\":1"), "{shown}");
+        assert!(shown.contains("redlatch propose resolve"), "{shown}");
+    });
+    assert_eq!(bench.head(MAIN), *b);
+    assert_eq!(bench.effect(intent), "Claimed");
+    assert!(bench.reconcile().ok().contains("\"open\":0"));
+    assert_eq!(bench.effect(intent), "Done");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_same_push_succeeds_after_it_was_killed() {
     let bench = Bench::new().await;
     let [a, b, _] = bench.first_commits();

@@ -318,8 +318,14 @@ impl Authority for Node {
         Err(Status::unimplemented("as a node of an earlier build"))
     }
 
-    async fn gate_work(&self, _: Request<v1::GateWorkRequest>) -> Answer<v1::GateWorkResponse> {
-        Err(Status::unimplemented("as a node of an earlier build"))
+    async fn gate_work(&self, asked: Request<v1::GateWorkRequest>) -> Answer<v1::GateWorkResponse> {
+        let shared = self.cluster.lock();
+        let Some(work) = shared.gate_work else {
+            return Err(Status::unimplemented("as a node of an earlier build"));
+        };
+        let (authority, asked) = (&shared.world.state.authority, asked.get_ref());
+        let repository = asked.repository.parse().expect("a name");
+        Ok(Response::new(work(authority, &repository, asked)))
     }
 
     async fn feature(&self, _: Request<v1::FeatureRequest>) -> Answer<v1::FeatureResponse> {
