@@ -657,18 +657,23 @@ fn a_call_that_a_backup_shows_as_committed_does_not_run_again_after_a_recovery()
         .arg(ops.organism.organism_folder());
     ops.kill();
     let mut dev = Process::start(&mut dev, Path::new(&ops.organism.path("dev.log")));
-    eventually(
-        "the new history is proven, and the stop path works",
-        STEP_TIMEOUT,
-        || {
-            let status = ops.organism.tool(&["status"]);
-            let shown = status.out + &status.err;
-            (shown.contains("tested successfully") && !shown.contains("unproven roster change"))
-                .then_some(())
-        },
-    );
-    ops.organism
-        .propose_and_approve(&["reset", "--cause", "the nodes are new"]);
+    eventually("the stop path works", STEP_TIMEOUT, || {
+        let status = ops.organism.tool(&["status"]);
+        status.out.contains("tested successfully").then_some(())
+    });
+    // Until the witnesses have signed the new history, both commands say that a retry is safe.
+    let when_available = |run: &dyn Fn() -> Answer| {
+        let answer = eventually("the new history is proven", STEP_TIMEOUT, || {
+            Some(run()).filter(|it| it.code != Some(UNAVAILABLE))
+        });
+        answer.assert_exit(0, &[]);
+        answer.json()
+    };
+    let reset = ["propose", "reset", "--cause", "the nodes are new"];
+    let reset = when_available(&|| ops.organism.tool_as("operator", &[], &reset));
+    let reset = reset["intent"].as_str().expect("a digest");
+    let approved = when_available(&|| ops.organism.approve("approver", reset));
+    assert_eq!(approved["stage"], "in_force");
     eventually("all processes are ready", STEP_TIMEOUT, || {
         dev.output().contains("ready; try").then_some(())
     });

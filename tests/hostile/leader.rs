@@ -93,11 +93,17 @@ fn ask_for_cosignature(node: &Caller, witness: &str, history: &History, size: u6
             .result
             .expect("one of them")
     };
-    match ask(0) {
-        Wire::Last(last) => {
-            let last = Note::parse(&last).expect("a head");
-            ask(Checkpoint::parse(last.text()).expect("a head").size)
+    // The honest leader still runs, so the witness may sign a later head between two questions.
+    let mut from = 0;
+    loop {
+        let said = ask(from);
+        let Wire::Last(last) = &said else {
+            return said;
+        };
+        let last = Note::parse(last).expect("a head");
+        match Checkpoint::parse(last.text()).expect("a head").size {
+            later if later > from => from = later,
+            _ => return said,
         }
-        said => said,
     }
 }
