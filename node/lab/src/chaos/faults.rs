@@ -185,7 +185,7 @@ impl Injector {
     }
 
     /// Admits and starts the spare node in the place of a dead one. A RED that comes first blocks the admission
-    /// until `reopen` has reset it.
+    /// until `reopen` has reset it. After a RED between COMMIT and activation `admit` only waits, so its wait is short.
     pub(super) async fn replace(
         &self,
         dead: &str,
@@ -193,7 +193,7 @@ impl Injector {
     ) -> Result<(), Failure> {
         let spare = hosts::spare(self.nodes);
         let line = format!(
-            "--dir {FOLDER} admit {spare} --new node --replaces {dead} --address {}",
+            "--dir {FOLDER} admit {spare} --new node --replaces {dead} --wait 20 --address {}",
             network::address(&spare)
         );
         let tool = system::sibling("redlatch")?;
