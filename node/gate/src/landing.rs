@@ -319,10 +319,10 @@ pub async fn settle_unstored(
             continue;
         }
         still_open += 1;
-        let (reference, transaction) = (&open.reference, open.id());
+        let (reference, transaction, head) = (&open.reference, open.id(), hex::encode(head));
         gate.notify(&format!(
             "the gate has lost its claim of {reference}, and the commit is not there. If no push is running, a person \
-             frees the ref: redlatch propose resolve {transaction} failed"
+             frees the ref: redlatch propose resolve {transaction} failed --head={head}"
         ));
     }
     Ok(still_open)

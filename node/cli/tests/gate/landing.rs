@@ -338,7 +338,7 @@ async fn a_gate_that_has_lost_a_claim_reports_only_a_landing_that_the_ref_shows(
         std::fs::remove_dir_all(bench.at("state")).expect("the gate's state");
         let shown = bench.reconcile().ok();
         assert!(shown.contains("\"open\":1"), "{shown}");
-        assert!(shown.contains("redlatch propose resolve"), "{shown}");
+        assert!(shown.contains(&format!("failed --head={a}")), "{shown}");
     });
     assert_eq!(bench.head(MAIN), *b);
     assert_eq!(bench.effect(intent), "Claimed");
