@@ -483,11 +483,7 @@ async fn push_branch(
         let Err(failure) = pushed else {
             return Ok(());
         };
-        let is_temporary = matches!(
-            failure.code,
-            ExitCode::Unavailable | ExitCode::Indeterminate
-        );
-        if !is_temporary || until.since(Monotonic::now()) <= pause {
+        if !is_temporary_after_commit(&failure) || until.since(Monotonic::now()) <= pause {
             return Err(after_commit(failure, intent));
         }
         if failure.text != last_reason {
@@ -497,6 +493,14 @@ async fn push_branch(
         world::sleep(pause).await;
         pause = (pause * 2).min(RETRY_PAUSE_MAX);
     }
+}
+
+/// A leader can show a COMMIT and die before its followers apply it. The gate then finds none until the next election.
+fn is_temporary_after_commit(failure: &Failure) -> bool {
+    matches!(
+        failure.code,
+        ExitCode::Unavailable | ExitCode::Indeterminate
+    ) || failure.text.contains(": refused not_committed:")
 }
 
 /// Says how to go on after a failed push. The decision still counts, unless the gate has refused it.
@@ -563,6 +567,15 @@ mod tests {
     use redlatch_types::records::Text;
 
     use super::*;
+
+    #[test]
+    fn a_push_is_repeated_if_the_gate_has_not_seen_the_commit_yet() {
+        let is_repeated = |code: &str| {
+            let text = format!("the gate of refs/heads/main: refused {code}: A reason.");
+            is_temporary_after_commit(&Failure::new(ExitCode::Refused, text))
+        };
+        assert!(is_repeated("not_committed") && !is_repeated("held"));
+    }
 
     #[test]
     fn only_a_done_effect_is_a_success() {
