@@ -143,7 +143,10 @@ for process in "${processes[@]}"; do
         put 644 "usr/share/doc/$name/examples" deploy/systemd/beside-a-node.conf
         needs="$needs, git"
     fi
-    if [ "$process" = runner ]; then needs="$needs, git, bubblewrap (>= 0.8), util-linux"; fi
+    if [ "$process" = runner ]; then
+        put 644 "usr/share/doc/$name/examples/providers" deploy/providers/*
+        needs="$needs, git, bubblewrap (>= 0.8), util-linux"
+    fi
     package "$name" "$needs" "$process of a redlatch organism"
 done
 echo "packages: $out"

@@ -127,6 +127,29 @@ fn the_mission_demo_advances_only_on_proof_and_frees_the_slot() {
 }
 
 #[test]
+fn the_worker_demo_repairs_a_test_after_one_crossover_and_one_change() {
+    let folder = StateFolder::new("worker-demo");
+    let answer = demo(&folder, &["--worker", "--keep"]);
+    assert_eq!(answer.code, Some(0), "{answer:#?}");
+    let expected = [
+        "FAILED: 1900",
+        "scripts, not models",
+        "m1 run_ended: rate_limited",
+        "m1 assigned to worker-2",
+        "m1 run_ended: change_requested",
+        "m1 run_approved by reviewer",
+        "m1 landed",
+        "m1 closed: complete",
+        "exactly one landing",
+        "3 years passed",
+        "every assertion held",
+    ];
+    assert_in_order(&answer.out, &expected);
+    let (_, unattended) = answer.out.split_once("m1 confirmed").expect("confirmed");
+    assert!(!unattended.contains("$ redlatch"), "{unattended}");
+}
+
+#[test]
 fn lands_without_one_verifier_but_not_without_two_or_the_sentinel() {
     let mut organism = Organism::start("absent");
     organism.stop("v4");

@@ -410,7 +410,7 @@ fn services_without_outside_calls_have_no_client_for_them() {
     for owner in ["redlatch-actuator", "redlatch-sentinel", "redlatch-node"] {
         assert_no_findings(
             reached(owner, &tree_of(owner), &["reqwest", "rustls-native-certs"]),
-            "Only the tool and the verifier may ask for the feature outside-http.",
+            "Only the tool, the verifier and the runner may ask for the feature outside-http.",
         );
     }
 }

@@ -5,6 +5,7 @@
 //! them. Closing only standard output stops nothing, so a script can read the addresses and let the processes run.
 
 mod child;
+mod crew;
 mod project;
 
 use std::collections::BTreeMap;
@@ -14,8 +15,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use redlatch_client::Failure;
 use redlatch_client::answer::{self, Running};
+use redlatch_client::{Failure, environment};
 use redlatch_link::build_id::build_id_of;
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
@@ -29,6 +30,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::found::configs::EFFECTOR_FILE;
 use crate::found::init;
+use crate::found::provider::{REVIEWER, WORKER};
 use crate::services::{binary, page};
 
 pub use child::{Child, stop_now};
@@ -45,6 +47,8 @@ pub struct DevArguments {
     shape: init::Shape,
     #[command(flatten)]
     project: project::Project,
+    #[command(flatten)]
+    crew: crew::CrewOptions,
     /// Also run an effector with the definitions in this file or folder. Its realm is `ops`.
     #[arg(long, value_name = "PATH")]
     actions: Option<PathBuf>,
@@ -153,7 +157,10 @@ impl Process {
             .is_some_and(|it| !it.is_empty());
         Ok(Process {
             name: name.to_owned(),
-            role: kind.role,
+            role: [WORKER, REVIEWER]
+                .into_iter()
+                .find(|it| config[*it].is_object())
+                .unwrap_or(kind.role),
             file: file.to_owned(),
             listen: listen(&config),
             awaits_roster: !is_admitted && config["number"].as_u64().is_some_and(|it| it > 0),
@@ -246,8 +253,11 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         .as_deref()
         .map(|it| it.canonicalize().map_err(FileError::io("read", it)))
         .transpose()?;
+    let crew = arguments.crew.members(folder, &environment::text)?;
     if init::is_empty(folder)? {
-        arguments.project.make(folder, &arguments.shape)?;
+        let mut shape = arguments.shape.clone();
+        shape.crew = crew::roles(&crew);
+        arguments.project.make(folder, &shape)?;
         output::note(&format!("created a new organism in {}", folder.display()));
     } else {
         arguments.project.check_existing(folder)?;
@@ -256,6 +266,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     nodes(folder)?;
     output::note(init::WARNING);
     let _lock = lock(folder)?;
+    crew::configure(folder, &crew)?;
     let binary = binary("redlatch-node")?;
     let mut processes = start(folder)?;
     let operator = &Common {
@@ -591,10 +602,17 @@ fn print_running(
             })
             .collect();
         let table = output::table(&["NAME", "ROLE", "PID", "LISTENS", "LOG"], &rows);
+        let absolute = folder.canonicalize().unwrap_or(folder.to_owned());
+        if processes.iter().any(|it| it.role == WORKER) {
+            let next = crew::next_commands(&absolute);
+            return format!(
+                "{table}\nready; Ctrl-C stops all processes. In another terminal:\n{next}"
+            );
+        }
         let next = match processes.iter().any(|it| it.role == "runner") {
             true => format!(
                 "commit in your clone, and run `redlatch --dir {} land`",
-                folder.canonicalize().unwrap_or(folder.to_owned()).display()
+                absolute.display()
             ),
             false => format!("try `redlatch --dir {} status`", folder.display()),
         };

@@ -19,6 +19,7 @@ mod stop;
 mod strict;
 mod timeline;
 mod tool;
+mod worker;
 
 use clap::Args;
 use redlatch_admin::dev;
@@ -44,6 +45,9 @@ pub struct DemoArguments {
     /// Show a mission instead: work that advances only on proof, through a branch, a lost leader and a RED.
     #[arg(long, conflicts_with = "strict")]
     mission: bool,
+    /// Show a mission that runs by itself: scripted workers repair a failing test, and a scripted reviewer judges it.
+    #[arg(long, conflicts_with_all = ["strict", "mission"])]
+    worker: bool,
     /// Keep the organism's folder and print its path.
     #[arg(long)]
     keep: bool,
@@ -91,6 +95,9 @@ pub async fn run(arguments: &DemoArguments, common: &Common) -> Done {
 }
 
 async fn play(cluster: &mut DemoCluster, arguments: &DemoArguments) -> Result<(), Failure> {
+    if arguments.worker {
+        return worker::play(cluster).await;
+    }
     print_scene(
         "start nine processes, each with its own keys, and protect a git repository with a gate",
     )?;

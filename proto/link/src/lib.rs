@@ -9,6 +9,7 @@
 //! - [`accuse`] reports two histories.
 //! - [`founding`] agrees to the beginning of a journal.
 //! - [`attestation`] reads what build systems sign, for agents and verifiers.
+//! - `model` asks a language model, for verifiers and reviewers. It needs the feature `outside-http`.
 //! - [`prefix`] checks the resource prefixes that people type.
 //!
 //! It re-exports the modules of `redlatch-base`. The default feature `service` also re-exports the modules of
@@ -23,6 +24,8 @@ pub mod attestation;
 pub mod follow;
 pub mod founding;
 pub mod json;
+#[cfg(all(feature = "outside-http", not(madsim)))]
+pub mod model;
 pub mod nodes;
 pub mod prefix;
 

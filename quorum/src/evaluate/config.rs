@@ -18,7 +18,7 @@ use super::command::{CommandConfig, Host, sandbox};
 use super::evidence::EvidenceConfig;
 use super::git::GitConfig;
 use super::http::HttpConfig;
-use super::model::ModelConfig;
+use super::model::{ModelConfig, ModelEvaluator};
 use super::repositories::{Create, Exceptions, PerRepository, Repositories};
 use super::{Evaluator, Panel};
 
@@ -174,7 +174,7 @@ impl<'a> EvaluatorFactory<'a> {
             "model" => {
                 let model = config.model.clone();
                 self.per_repository(Box::new(move |it| {
-                    Ok(Arc::new(model.evaluator(&it.quarantine)?))
+                    Ok(Arc::new(ModelEvaluator::new(&model, &it.quarantine)?))
                 }))?
             }
             "cedar" => Arc::new(config.cedar.evaluator()?),

@@ -1,4 +1,4 @@
-//! What a process under test finds around it: nodes, certificates and git.
+//! What a process under test finds around it: nodes, certificates, git and a model's provider.
 //!
 //! ```text
 //!   process under test ── mutual TLS (certificates) ─▶ fake nodes (cluster) ─▶ one real journal
@@ -15,3 +15,4 @@
 pub mod certificates;
 pub mod cluster;
 pub mod git;
+pub mod model;

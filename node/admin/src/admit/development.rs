@@ -187,6 +187,7 @@ impl LocalParty {
             listen: self.host,
             repositories: runner.iter().flat_map(|(_, it)| it.clone()).collect(),
             runner: runner.map(|(it, _)| ("./state".into(), it)),
+            provider: None,
             git_hosts: Vec::new(),
             diagnostics: Some(self.diagnostics),
             authenticator: match has_authenticator {

@@ -93,15 +93,15 @@ impl Project {
         }
         shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
         init::make(folder, &shape)?;
+        let gated = absolute.join(format!("repositories/{}.git", shape.repository));
         if !self.relay {
-            copy(
-                repo,
-                &absolute.join(format!("repositories/{}.git", shape.repository)),
-                folder,
-            )
-            .inspect_err(|_| {
+            copy(repo, &gated, folder).inspect_err(|_| {
                 let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
             })?;
+        }
+        if !shape.crew.is_empty() {
+            let head = Git::of_directory(&gated).line(&["symbolic-ref", "--short", "HEAD"]);
+            super::crew::write_brief(folder, head.as_deref().unwrap_or("main"), command)?;
         }
         if !check.paths.is_empty() {
             output::note(&format!(
@@ -299,7 +299,7 @@ fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
 }
 
 /// The existing and allowed folders outside the system's own, without those that lie in another one.
-fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
+pub(super) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
     let is_system = |it: &PathBuf| {
         ["/usr", "/bin", "/sbin", "/lib"]
             .iter()

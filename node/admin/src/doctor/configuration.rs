@@ -98,7 +98,7 @@ static KINDS: [Kind; 7] = [
         service: Some("redlatch-runner"),
         reload: Some("systemctl try-reload-or-restart redlatch-runner"),
         data: "data",
-        roles: &[Role::Runner],
+        roles: &[Role::Runner, Role::Client],
         calls: &[("nodes", Role::Node)],
     },
     Kind {

@@ -29,6 +29,7 @@ use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
 use super::init::runner;
 use super::plan::Plan;
+use super::provider::Provider;
 use super::{certificates, genesis};
 use crate::found::init::stops;
 use crate::found::init::verifiers::{self, Candidates, GitHost};
@@ -215,6 +216,8 @@ pub(crate) struct HostSettings {
     pub(crate) authenticator: PathBuf,
     /// The data folder and the sandbox of a runner service. `None` if the party has no such service.
     pub(crate) runner: Option<(PathBuf, runner::Sandbox)>,
+    /// Makes an agent a worker or reviewer.
+    pub(crate) provider: Option<Provider>,
 }
 
 /// What a bundle or an admission tells a host about its organism.
@@ -320,9 +323,9 @@ pub(crate) fn print(
         }
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
-        PartyRole::Runner => {
-            let diagnostics = local(port::RUNNER_DIAGNOSTICS);
-            return print_runner(client(files, addresses), host, diagnostics);
+        PartyRole::Runner => return print_runner(client(files, addresses), host),
+        PartyRole::Agent if host.provider.is_some() => {
+            return print_runner(client(files, addresses), host);
         }
         PartyRole::Agent | PartyRole::Person => {
             let made = ClientConfig {
@@ -363,12 +366,14 @@ fn print_gate(
     Ok(printed)
 }
 
-/// The files of a runner: for the tool, and for the service.
+/// The files of a runner, worker or reviewer: for the tool, and for the service.
 fn print_runner(
     mut client: ClientConfig,
     host: &HostSettings,
-    diagnostics: SocketAddr,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
+    let diagnostics = host
+        .diagnostics
+        .unwrap_or((Ipv4Addr::LOCALHOST, port::RUNNER_DIAGNOSTICS).into());
     let known = host.repositories.iter().filter(|it| !is_unset(&it.source));
     client.repositories = known
         .map(|it| {
@@ -381,7 +386,11 @@ fn print_runner(
     let mut printed = vec![("client.toml", with_checksum(&config::print(&client)?))];
     if let Some((state, sandbox)) = host.runner.clone() {
         let service = runner::config(ClientConfig { state, ..client }, sandbox, diagnostics);
-        printed.push(("runner.toml", with_checksum(&config::print(&service)?)));
+        let mut text = config::print(&service)?;
+        if let Some(Provider { role, section }) = &host.provider {
+            text += &format!("\n{}", config::print(&BTreeMap::from([(role, section)]))?);
+        }
+        printed.push(("runner.toml", with_checksum(&text)));
     }
     Ok(printed)
 }

@@ -34,9 +34,10 @@ use redlatch_link::{Role, world};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{CheckV1, GenesisV1, OrganismKind, ProtectionV1};
+use redlatch_types::records::{CheckV1, GenesisV1, OrganismKind, ProtectionV1, grants_digest};
 use redlatch_types::{Canonical, Envelope, Name};
 
+use super::provider::REVIEWER;
 use certificates::Authority;
 use keys::Keys;
 
@@ -71,6 +72,9 @@ pub struct Shape {
     /// If present, the runner is a service with this sandbox, and all clients know the gated repository.
     #[arg(skip)]
     pub(crate) sandbox: Option<runner::Sandbox>,
+    /// Name and role of each agent that is a worker or reviewer service.
+    #[arg(skip)]
+    pub(crate) crew: Vec<(String, &'static str)>,
     /// Which refs are protected, if not all are.
     #[arg(skip)]
     pub(crate) protections: Vec<ProtectionV1>,
@@ -154,7 +158,9 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
                 .hint("four nodes tolerate no more failures than three"),
         );
     }
-    let passkeys = keys::read_passkeys(&shape.person_keys)?;
+    let crew = shape.crew.iter().map(|(name, _)| name.as_str());
+    let more_agents: Vec<&str> = crew.chain(shape.more_agents.iter().copied()).collect();
+    let passkeys = keys::read_passkeys(&shape.person_keys, &more_agents)?;
     file::create_private_folder(folder)?;
     let folder = folder.canonicalize().map_err(|error| {
         Failure::new(
@@ -162,12 +168,13 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
             format!("cannot find {}: {error}", folder.display()),
         )
     })?;
-    let keys = Keys::create(&folder, shape.nodes, shape.more_agents, passkeys)?;
+    let keys = Keys::create(&folder, shape.nodes, &more_agents, passkeys)?;
     let parties = parties(&keys, shape);
-    let made = match shape.for_benchmarks {
+    let mut made = match shape.for_benchmarks {
         true => genesis_for_benchmarks(parties),
         false => genesis_with(parties, shape.checks.clone(), shape.protections.clone()),
     };
+    remove_grants_of_reviewers(&mut made, shape);
     let sealed = Envelope::seal(made.scope(), &keys.root, &made);
     check_genesis(&folder, &sealed)?;
     write_public(&folder.join("genesis.cbor"), &sealed.to_canonical())?;
@@ -191,6 +198,16 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
         file::create_private_folder(&folder.join(name))?;
     }
     Ok(made)
+}
+
+/// Every agent of a development genesis has a grant, but a reviewer lands nothing.
+fn remove_grants_of_reviewers(genesis: &mut GenesisV1, shape: &Shape) {
+    genesis
+        .grants
+        .retain(|it| !shape.crew.contains(&(it.subject_id.to_string(), REVIEWER)));
+    if let Some(activation) = genesis.activations.last_mut() {
+        activation.grants_digest = grants_digest(genesis.grants.iter());
+    }
 }
 
 /// Refuses a genesis that the nodes would refuse, for example because of a person's key.
@@ -320,6 +337,7 @@ impl Default for Shape {
             host_of: None,
             checks: Vec::new(),
             sandbox: None,
+            crew: Vec::new(),
             protections: Vec::new(),
             forge: None,
         }

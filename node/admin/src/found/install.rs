@@ -34,6 +34,7 @@ use super::admission::AdmissionFile;
 use super::configs::{self, HostSettings, Repository};
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::init::runner::Sandbox;
+use super::provider::{Provider, REVIEWER, WORKER};
 
 use crate::Advised;
 use crate::found::init;
@@ -67,7 +68,7 @@ pub struct Install {
     /// enrolled address.
     #[arg(long, value_name = "IP")]
     pub listen: Option<IpAddr>,
-    /// A repository that a verifier judges or a runner checks, and the path or URL from which it fetches candidates; may be
+    /// A repository that a verifier judges or a runner service uses, and the path or URL from which it fetches candidates; may be
     /// repeated. For a gate, the repository that it protects.
     #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
     pub repository: Vec<Repository>,
@@ -90,6 +91,12 @@ pub struct Install {
     /// Certificate of your company's authority for an admitted party. Default: the party signs its own.
     #[arg(long, value_name = "PEM")]
     pub certificate: Option<PathBuf>,
+    /// Make this agent a worker service: claude, codex, gemini, a file NAME.toml, or a command.
+    #[arg(long, value_name = "PROVIDER", requires = "repository")]
+    pub worker: Option<String>,
+    /// Make this agent a reviewer service, with the same choices.
+    #[arg(long, value_name = "PROVIDER", requires = "repository")]
+    pub reviewer: Option<String>,
 }
 
 impl Install {
@@ -99,6 +106,22 @@ impl Install {
             || self.listen.is_some()
             || !self.repository.is_empty()
             || !self.fetch_from.is_empty()
+            || self.worker.is_some()
+            || self.reviewer.is_some()
+    }
+
+    /// The provider of an agent that runs as a service.
+    fn provider(&self, role: PartyRole) -> Result<Option<Provider>, Failure> {
+        match (role, &self.worker, &self.reviewer) {
+            (_, None, None) => Ok(None),
+            (PartyRole::Agent, Some(choice), None) => Provider::read(WORKER, choice).map(Some),
+            (PartyRole::Agent, None, Some(choice)) => Provider::read(REVIEWER, choice).map(Some),
+            _ => Err(Failure::new(
+                ExitCode::Usage,
+                "--worker and --reviewer each need an agent of their own",
+            )
+            .hint("enrol each service with redlatch enrol agent NAME")),
+        }
     }
 
     /// The places from which a verifier fetches, each with the login that fits it.
@@ -197,6 +220,7 @@ struct Installation<'a> {
     arguments: &'a Install,
     public: &'a PublicFile,
     party: Enrolment,
+    provider: Option<Provider>,
     /// Absolute path of the party's folder.
     folder: PathBuf,
     /// Absolute path of the process's data.
@@ -260,6 +284,7 @@ impl<'a> Installation<'a> {
             ));
         }
         Ok(Installation {
+            provider: arguments.provider(party.role)?,
             arguments,
             public,
             party,
@@ -306,6 +331,7 @@ impl<'a> Installation<'a> {
                     .map_or(Ok(DATA.into()), absolute)?,
                 Sandbox::default(),
             )),
+            provider: self.provider.clone(),
             data: self.data.clone(),
             listen: self.listen_address()?,
             repositories: self.arguments.repository.clone(),
@@ -470,13 +496,43 @@ impl<'a> Installation<'a> {
             PartyRole::Runner if !self.is_renewal => {
                 "systemctl enable --now redlatch-runner".to_owned()
             }
+            _ if self.folder.join("runner.toml").exists() => {
+                "systemctl try-reload-or-restart redlatch-runner".to_owned()
+            }
             _ if role.has_seat() && self.is_renewal => format!("systemctl reload redlatch-{role}"),
             _ if role.has_seat() => format!("systemctl enable --now --no-block redlatch-{role}"),
             _ => format!("export REDLATCH_CONFIG={folder}/client.toml; redlatch status"),
         }
     }
 
+    /// What the operator of a worker or reviewer does next.
+    fn next_step_of_service(&self, provider: &Provider) -> String {
+        let files = provider
+            .key_files()
+            .map(|(variable, file)| (variable, self.folder.join(file)));
+        let missing = files
+            .filter(|(_, file)| !file.exists())
+            .map(|(variable, file)| {
+                format!(
+                    "install -m 600 -o redlatch-runner FILE_WITH_{variable} {}; ",
+                    file.display()
+                )
+            });
+        let verb = if self.is_repeat || self.is_renewal {
+            "restart"
+        } else {
+            "enable --now"
+        };
+        format!(
+            "{}systemctl {verb} --no-block redlatch-runner; redlatch doctor",
+            missing.collect::<String>()
+        )
+    }
+
     fn next_step(&self) -> String {
+        if let Some(provider) = &self.provider {
+            return self.next_step_of_service(provider);
+        }
         if let PublicFile::Admission(file) = self.public {
             return self.next_step_after_admission(file);
         }

@@ -21,6 +21,7 @@ pub mod init;
 pub(crate) mod install;
 mod media;
 pub(crate) mod plan;
+pub(crate) mod provider;
 pub mod renew;
 mod requests;
 #[cfg(test)]

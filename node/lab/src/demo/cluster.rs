@@ -111,8 +111,27 @@ impl DemoCluster {
         for verifier in (1..=4_u8).rev().take(strict.into()) {
             self.limit_file_size(&format!("v{verifier}"))?;
         }
-        typed(&format!("{} &", self.tool.typed(&["dev", self.dir()])))?;
-        self.start().await?;
+        self.open_with(&[], 0).await
+    }
+
+    /// Runs `redlatch dev` with these options. They start `services` processes besides the usual nine.
+    ///
+    /// # Errors
+    /// [`Failure`] if a process does not become ready.
+    pub(super) async fn open_with(
+        &mut self,
+        options: &[&str],
+        services: usize,
+    ) -> Result<(), Failure> {
+        let dev = [&["dev", self.dir()][..], options].concat();
+        typed(&format!("{} &", self.tool.typed(&dev)))?;
+        self.start(options).await?;
+        let (expected, started) = (9 + services, self.pids.len());
+        expect(
+            started == expected,
+            format!("{expected} processes"),
+            started,
+        )?;
         let common = Common::of_folder(&self.organism);
         self.client = Some(common.client("operator")?);
         for (name, pid) in &self.pids {
@@ -135,18 +154,24 @@ impl DemoCluster {
         )
     }
 
-    async fn start(&mut self) -> Result<(), Failure> {
+    async fn start(&mut self, options: &[&str]) -> Result<(), Failure> {
         let failed = |error: std::io::Error| {
             Failure::new(
                 ExitCode::Error,
                 format!("cannot start redlatch dev: {error}"),
             )
         };
-        let log = self.log("dev").map_err(failed)?;
+        // `redlatch dev` creates an organism only in an empty folder.
+        let log_path = match self.organism.exists() {
+            true => self.organism.join("logs/dev.log"),
+            false => self.folder.join("dev.log"),
+        };
+        let log = std::fs::File::create(&log_path).map_err(failed)?;
         let mut dev = self
             .tool
             .sibling_command("redlatch")
             .args(["-o", "json", "dev", self.dir()])
+            .args(options)
             .stdout(Stdio::piped())
             .stderr(log)
             .spawn()
@@ -160,7 +185,7 @@ impl DemoCluster {
             let _ = world::timeout(READY_TIMEOUT, out.read_line(&mut line)).await;
         }
         let answer: Running = serde_json::from_str(&line).map_err(|_| {
-            let log = file::read_file(&self.organism.join("logs/dev.log")).unwrap_or_default();
+            let log = file::read_file(&log_path).unwrap_or_default();
             let log_text = String::from_utf8_lossy(&log).into_owned();
             Failure::new(
                 ExitCode::Error,
@@ -170,7 +195,7 @@ impl DemoCluster {
         for process in answer.nodes.into_iter().chain(answer.parties) {
             self.pids.insert(process.name, process.pid);
         }
-        expect(self.pids.len() == 9, "nine processes", self.pids.len())
+        Ok(())
     }
 
     fn log(&self, name: &str) -> std::io::Result<std::fs::File> {

@@ -45,21 +45,42 @@ impl Repository {
     /// # Errors
     /// [`Failure`] if git or the installation fails.
     pub(super) async fn create(cluster: &DemoCluster) -> Result<Repository, Failure> {
-        let repository = Repository {
-            bare: cluster.organism().join("repositories/demo.git"),
-            work: cluster.folder().join("work"),
-        };
-        for folder in [&repository.bare, &repository.work] {
-            file::create_private_folder(folder)?;
-        }
-        let (work, bare) = (repository.git(), Git::in_folder(&repository.bare));
+        let repository = Repository::without_gate(cluster)?;
+        file::create_private_folder(&repository.bare)?;
+        let bare = Git::in_folder(&repository.bare);
         bare.run(&["init", "-q", "--bare", "--template=", "-b", "main", "."])?;
-        work.run(&["init", "-q", "--template=", "-b", "main", "."])?;
         let path = repository.bare();
         let install = ["--dir", cluster.dir(), "gate", "install", "--repo", &path];
         typed(&cluster.tool.typed(&install))?;
         cluster.tool.run_to_success(&install).await?;
         Ok(repository)
+    }
+
+    /// Creates only the work tree.
+    ///
+    /// # Errors
+    /// [`Failure`] if git fails.
+    pub(super) fn without_gate(cluster: &DemoCluster) -> Result<Repository, Failure> {
+        let repository = Repository {
+            bare: cluster.organism().join("repositories/demo.git"),
+            work: cluster.folder().join("work"),
+        };
+        file::create_private_folder(&repository.work)?;
+        repository
+            .git()
+            .run(&["init", "-q", "--template=", "-b", "main", "."])?;
+        Ok(repository)
+    }
+
+    /// Updates the work tree to the head of the protected branch.
+    ///
+    /// # Errors
+    /// [`Failure`] if git fails.
+    pub(super) fn pull(&self) -> Result<(), Failure> {
+        typed("git pull demo.git main")?;
+        self.git()
+            .run(&["pull", "-q", "--ff-only", &self.bare(), BRANCH])?;
+        Ok(())
     }
 
     /// Path of the bare repository.

@@ -1,5 +1,6 @@
 //! The schema of a model's answer, and its conversion to a report.
 
+use redlatch_link::model::object_schema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -31,17 +32,10 @@ enum Verdict {
 
 /// The JSON schema of an answer. The verdict comes last, so that the model writes its reasons first.
 pub(super) fn schema() -> Value {
-    let object = |properties: Value| {
-        let required: Vec<&String> = properties
-            .as_object()
-            .into_iter()
-            .flat_map(|it| it.keys())
-            .collect();
-        json!({"type": "object", "properties": properties, "required": required, "additionalProperties": false})
-    };
     let text = json!({"type": "string"});
-    let finding = object(json!({"file": text, "line": {"type": "integer"}, "problem": text}));
-    object(json!({
+    let finding =
+        object_schema(json!({"file": text, "line": {"type": "integer"}, "problem": text}));
+    object_schema(json!({
         "findings": {"type": "array", "items": finding},
         "summary": text,
         "verdict": {"type": "string", "enum": ["approve", "reject"]},

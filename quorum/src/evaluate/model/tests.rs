@@ -1,9 +1,6 @@
 //! Tests the evaluator against a server that follows the published formats of both providers.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
-use std::sync::mpsc;
-
+use redlatch_fakes::model::{Response, completion, message, serve};
 use redlatch_link::file::{self, Access};
 use serde_json::{Value, json};
 
@@ -12,60 +9,8 @@ use crate::evaluate::config::EvaluateConfig;
 use crate::evaluate::git::tests::World;
 use crate::evaluate::testing::{land_case, scope};
 
-/// A status with more lines of the head, and a body.
-type Response = (&'static str, Value);
-
-/// A server that sends these responses, one for each connection. Returns its URL, and head and body of each request.
-fn serve(responses: Vec<Response>) -> (String, mpsc::Receiver<(String, Value)>) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!("http://{}/v1", listener.local_addr().expect("an address"));
-    let (sender, requests) = mpsc::channel();
-    std::thread::spawn(move || {
-        for ((status, body), stream) in responses.into_iter().zip(listener.incoming()) {
-            let mut reader = BufReader::new(stream.expect("a connection"));
-            let mut head = String::new();
-            while reader.read_line(&mut head).expect("a line") > 2 {}
-            let length = head
-                .lines()
-                .find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
-            let mut request = vec![0; length.expect("a length")];
-            reader.read_exact(&mut request).expect("a body");
-            sender
-                .send((head, serde_json::from_slice(&request).expect("JSON")))
-                .expect("a receiver");
-            let body = body.to_string();
-            let response = format!(
-                "HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}",
-                body.len()
-            );
-            reader
-                .get_mut()
-                .write_all(response.as_bytes())
-                .expect("sent");
-        }
-    });
-    (url, requests)
-}
-
 fn review(verdict: &str, file: &str) -> Value {
     json!({"findings": [{"file": file, "line": 1, "problem": "a typo"}], "summary": "read", "verdict": verdict})
-}
-
-fn completion(content: &str, finish_reason: &str) -> Response {
-    let message = json!({"role": "assistant", "content": content, "refusal": null});
-    let choice = json!({"index": 0, "message": message, "finish_reason": finish_reason});
-    (
-        "200 OK",
-        json!({"id": "chatcmpl-1", "object": "chat.completion", "choices": [choice]}),
-    )
-}
-
-fn message(input: &Value, stop_reason: &str) -> Response {
-    let call = json!({"type": "tool_use", "id": "toolu_1", "name": "review", "input": input});
-    (
-        "200 OK",
-        json!({"type": "message", "role": "assistant", "content": [call], "stop_reason": stop_reason}),
-    )
 }
 
 /// The result for a change of the file `a`, and the requests that the server got.
@@ -87,7 +32,7 @@ async fn judged(
         instructions: "Mind the style.".into(),
         ..config
     };
-    let evaluator = config.evaluator(&world.quarantine()).expect("valid");
+    let evaluator = ModelEvaluator::new(&config, &world.quarantine()).expect("valid");
     let bytes = |id| hex::decode(id).expect("hex");
     let result = evaluator
         .evaluate(&land_case(&bytes(old), &bytes(new), vec![]))

@@ -19,7 +19,7 @@ use redlatch_link::{Role, config, world};
 use redlatch_model::config::Listen;
 use redlatch_types::records::{GenesisV1, RosterV1};
 
-use super::runner::{self, Sandbox};
+use super::runner;
 use super::{HostOf, Shape, keys, stops, verifiers};
 use crate::found::configs as processes;
 use crate::found::configs::{Addresses, Pins, ProcessFiles};
@@ -67,7 +67,7 @@ pub(super) fn write(
     shape: &Shape,
 ) -> Result<(), Failure> {
     let roster = &genesis.roster;
-    let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len())?;
+    let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len(), shape.crew.len())?;
     if let Some(host_of) = shape.host_of {
         ports.move_to_hosts(roster, host_of);
     }
@@ -82,7 +82,7 @@ pub(super) fn write(
     writer.nodes()?;
     writer.verifiers()?;
     writer.stops()?;
-    writer.clients(shape.sandbox.as_ref())
+    writer.clients(shape)
 }
 
 /// The addresses at which the processes reach each other.
@@ -222,7 +222,8 @@ impl Writer<'_> {
         )
     }
 
-    fn clients(&self, sandbox: Option<&Sandbox>) -> Result<(), Failure> {
+    fn clients(&self, shape: &Shape) -> Result<(), Failure> {
+        let (sandbox, mut diagnostics) = (shape.sandbox.as_ref(), self.ports.runners.iter());
         for subject in &self.genesis.subjects {
             let subfolder = format!("clients/{}", subject.subject_id);
             let process_folder = ProcessFolder::new(self.folder, &subfolder);
@@ -251,10 +252,13 @@ impl Writer<'_> {
                 &process_folder.full_path("client.toml"),
                 &config::print(&client)?,
             )?;
-            if let Some(sandbox) =
-                sandbox.filter(|_| keys::role(subject.actor_kind) == Role::Runner)
-            {
-                let service = runner::config(client.clone(), sandbox.clone(), self.ports.runner);
+            let is_service = keys::role(subject.actor_kind) == Role::Runner
+                || shape
+                    .crew
+                    .iter()
+                    .any(|(name, _)| name == subject.subject_id.as_str());
+            if is_service && let Some((sandbox, address)) = sandbox.zip(diagnostics.next()) {
+                let service = runner::config(client.clone(), sandbox.clone(), *address);
                 write_private(
                     &process_folder.full_path("runner.toml"),
                     &config::print(&service)?,
@@ -287,7 +291,7 @@ const TRIES_MAX: usize = 10_000;
 /// # Errors
 /// [`Failure`] if there are too few free ports.
 pub(crate) fn listen() -> Result<Listen, Failure> {
-    let ports = Ports::free(1, 0)?;
+    let ports = Ports::free(1, 0, 0)?;
     ports.nodes.into_iter().next().ok_or_else(|| {
         let none = std::io::Error::from(ErrorKind::AddrInUse);
         no_ports(&none)
@@ -305,8 +309,8 @@ struct Ports {
     actuator: [SocketAddr; 3],
     /// Address for diagnostics of the gate's service.
     gate: SocketAddr,
-    /// The diagnostics of the runner service.
-    runner: SocketAddr,
+    /// The diagnostics of the runner service, and of each worker and reviewer.
+    runners: Vec<SocketAddr>,
 }
 
 impl Ports {
@@ -326,8 +330,8 @@ impl Ports {
     }
 
     /// Finds free ports.
-    fn free(nodes: usize, verifiers: usize) -> Result<Ports, Failure> {
-        let addresses = free_addresses(3 * nodes + 2 * verifiers + 7)?;
+    fn free(nodes: usize, verifiers: usize, crew: usize) -> Result<Ports, Failure> {
+        let addresses = free_addresses(3 * nodes + 2 * verifiers + 7 + crew)?;
         let (of_nodes, rest) = addresses.split_at(3 * nodes);
         let (of_verifiers, rest) = rest.split_at(2 * verifiers);
         let listen = |three: &[SocketAddr]| Listen {
@@ -344,7 +348,7 @@ impl Ports {
             sentinel: [rest[0], rest[1]],
             actuator: [rest[2], rest[3], rest[4]],
             gate: rest[5],
-            runner: rest[6],
+            runners: rest[6..].to_vec(),
         })
     }
 }

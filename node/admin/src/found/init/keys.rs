@@ -44,14 +44,17 @@ pub(super) fn role(kind: ActorKind) -> Role {
 ///
 /// # Errors
 /// [`Failure`] if a record cannot be read, or if its person's name cannot be used.
-pub(super) fn read_passkeys(files: &[PathBuf]) -> Result<Vec<HumanKeyV1>, Failure> {
+pub(super) fn read_passkeys(
+    files: &[PathBuf],
+    more_agents: &[&str],
+) -> Result<Vec<HumanKeyV1>, Failure> {
     let keys: Vec<HumanKeyV1> = files
         .iter()
         .map(|file| key_record(file))
         .collect::<Result<_, _>>()?;
     let is_service = |name: &str| SERVICES.iter().any(|(service, _)| *service == name);
     let mut names = keys.iter().map(|key| key.subject_id.as_str());
-    match names.find(|name| name.contains('/') || is_service(name)) {
+    match names.find(|name| name.contains('/') || is_service(name) || more_agents.contains(name)) {
         None => Ok(keys),
         Some(name) => {
             let text = format!("a person of a development organism cannot be named {name}");

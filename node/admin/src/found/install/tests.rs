@@ -168,6 +168,37 @@ fn subjects_can_use_their_configurations() {
     assert!(host.path("client.toml").is_file());
 }
 
+#[test]
+fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
+    let as_worker = |host: &Host| Install {
+        worker: Some("claude".to_owned()),
+        repository: vec![repository("shop=/srv/shop.git").expect("a repository")],
+        ..host.arguments()
+    };
+    let (runner, agent) = (Host::new(PartyRole::Runner), Host::new(PartyRole::Agent));
+    runner.assert_refused(&as_worker(&runner), "an agent of their own");
+    let both = Install {
+        reviewer: Some("codex".to_owned()),
+        ..as_worker(&agent)
+    };
+    agent.assert_refused(&both, "an agent of their own");
+
+    let (arguments, public) = (
+        as_worker(&agent),
+        PublicFile::Bundle(Box::new(agent.bundle.clone())),
+    );
+    let installation = Installation::new(&arguments, &public).expect("its bundle");
+    installation.write().expect("written");
+    let next = installation.next_step();
+    assert!(next.contains("/claude.key; systemctl enable"), "{next}");
+    // A repeat without the option keeps the service.
+    agent.install();
+    let service: serde_json::Value = agent.config("runner.toml");
+    assert_eq!(service["worker"]["provider"], "claude");
+    assert_eq!(service["repositories"]["shop"], "/srv/shop.git");
+    assert!(service["reviewer"].is_null());
+}
+
 /// The journal begins only with the words of all persons. So no person waits for the beginning.
 #[test]
 fn tells_persons_to_agree_and_operators_to_start() {

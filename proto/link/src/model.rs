@@ -1,18 +1,19 @@
-//! Sends one question in the format of the OpenAI or the Anthropic API, and retries while the provider is busy.
+//! Asks a language model in the format of the OpenAI or the Anthropic API, and retries while the provider is busy.
+
+mod settings;
 
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use http::header::RETRY_AFTER;
 use http::{Response, StatusCode};
-use redlatch_link::transport::{HttpError, HttpService};
-use redlatch_link::world::{self, Monotonic};
-use redlatch_link::{file, text};
+use redlatch_types::Digest;
 use serde_json::{Value, json};
 
-use super::Api;
-use super::answer::schema;
-use crate::evaluate::json;
+use crate::transport::{HttpError, HttpService};
+use crate::world::{self, Monotonic};
+use crate::{file, json, text};
+pub use settings::{Api, BadSetting, ModelConfig};
 
 /// Name of the schema, and of the tool through which Anthropic's models answer.
 const ANSWER: &str = "review";
@@ -20,21 +21,65 @@ const ANSWER: &str = "review";
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// One model at one provider.
-pub(super) struct Provider {
-    pub(super) service: HttpService,
-    pub(super) api: Api,
-    pub(super) model: String,
+pub struct Provider {
+    service: HttpService,
+    api: Api,
+    model: String,
     /// Read for each question, so that a new key needs no restart. Empty for a server without keys.
-    pub(super) key_file: PathBuf,
-    pub(super) output_tokens_max: u64,
+    key_file: PathBuf,
+    output_tokens_max: u64,
+    /// The JSON schema of an answer.
+    schema: Value,
+}
+
+/// The JSON schema of an object that has exactly these properties.
+pub fn object_schema(properties: Value) -> Value {
+    let required: Vec<&String> = properties
+        .as_object()
+        .into_iter()
+        .flat_map(|it| it.keys())
+        .collect();
+    json!({"type": "object", "properties": properties, "required": required, "additionalProperties": false})
+}
+
+/// The line before and after untrusted text. If the author cannot know the nonce, the text cannot end the data.
+pub fn data_mark(nonce: &Digest) -> String {
+    format!("DATA-{}", &nonce.to_string()[..24])
 }
 
 impl Provider {
+    /// A model that must answer in this JSON schema. Sends nothing.
+    ///
+    /// # Errors
+    /// [`BadSetting`].
+    pub fn new(config: &ModelConfig, schema: Value) -> Result<Provider, BadSetting> {
+        if config.model.is_empty() {
+            return Err(BadSetting::new("model", "not set: name the model"));
+        }
+        let provider = Provider {
+            service: config.service()?,
+            api: config.api,
+            model: config.model.clone(),
+            key_file: config.key_file.clone(),
+            output_tokens_max: config.output_tokens_max,
+            schema,
+        };
+        provider
+            .headers()
+            .map_err(|fault| BadSetting::new("key_file", fault))?;
+        Ok(provider)
+    }
+
+    /// The model's name at the provider.
+    pub fn model(&self) -> &str {
+        &self.model
+    }
+
     /// The model's complete answer, as JSON.
     ///
     /// # Errors
     /// A sentence, if there is none before `until`. It never quotes the provider, whose errors can contain the key.
-    pub(super) async fn ask(
+    pub async fn ask(
         &self,
         system: &str,
         question: &str,
@@ -77,7 +122,7 @@ impl Provider {
     ///
     /// # Errors
     /// A sentence, if the file of the key cannot be used.
-    pub(super) fn headers(&self) -> Result<Vec<(&'static str, String)>, String> {
+    fn headers(&self) -> Result<Vec<(&'static str, String)>, String> {
         let mut headers = Vec::new();
         if self.api == Api::Anthropic {
             headers.push(("anthropic-version", "2023-06-01".to_owned()));
@@ -109,7 +154,7 @@ impl Provider {
                 "messages": [{"role": "system", "content": system}, question],
                 "response_format": {
                     "type": "json_schema",
-                    "json_schema": {"name": ANSWER, "strict": true, "schema": schema()},
+                    "json_schema": {"name": ANSWER, "strict": true, "schema": self.schema},
                 },
             }),
             Api::Anthropic => json!({
@@ -117,7 +162,7 @@ impl Provider {
                 "max_tokens": self.output_tokens_max,
                 "system": system,
                 "messages": [question],
-                "tools": [{"name": ANSWER, "description": "Records the review.", "input_schema": schema()}],
+                "tools": [{"name": ANSWER, "description": "Records the review.", "input_schema": self.schema}],
                 "tool_choice": {"type": "tool", "name": ANSWER, "disable_parallel_tool_use": true},
             }),
         }

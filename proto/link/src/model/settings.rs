@@ -1,16 +1,28 @@
-//! Settings of the evaluator `model`.
+//! The settings of a model.
 
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
 
-use redlatch_link::setup::SetupFailure;
-use redlatch_link::transport::{ExternalConnector, HttpService};
-use redlatch_types::limits::EVALUATION_MS_MAX;
 use serde::{Deserialize, Serialize};
 
-use super::{ModelEvaluator, Provider};
-use crate::evaluate::git::Quarantine;
+use crate::transport::{ExternalConnector, HttpService};
+
+/// A setting that cannot be used.
+#[derive(Debug)]
+pub struct BadSetting {
+    /// Its key, without the section.
+    pub key: &'static str,
+    /// The problem.
+    pub what: String,
+}
+
+impl BadSetting {
+    pub(super) fn new(key: &'static str, what: impl Into<String>) -> BadSetting {
+        BadSetting {
+            key,
+            what: what.into(),
+        }
+    }
+}
 
 /// The format of questions and answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -22,7 +34,7 @@ pub enum Api {
     Anthropic,
 }
 
-/// The section `[evaluate.model]`.
+/// A verifier's section `[evaluate.model]`, or a reviewer's `[reviewer.model]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct ModelConfig {
@@ -66,45 +78,17 @@ impl Default for ModelConfig {
 }
 
 impl ModelConfig {
-    /// Creates the evaluator.
-    ///
-    /// # Errors
-    /// [`SetupFailure::Setting`].
-    pub(in crate::evaluate) fn evaluator(
-        &self,
-        quarantine: &Arc<Quarantine>,
-    ) -> Result<ModelEvaluator, SetupFailure> {
-        if self.model.is_empty() {
-            return Err(SetupFailure::setting(
-                "evaluate.model.model",
-                "not set: name the model",
-            ));
+    /// The host that gets the questions. `None` if the URL is invalid.
+    pub fn host(&self) -> Option<String> {
+        match self.url.parse::<http::Uri>().ok()?.host()? {
+            // The name of a mission's place cannot have brackets.
+            "[::1]" => Some("localhost".to_owned()),
+            host => Some(host.to_ascii_lowercase()),
         }
-        if !(1..=EVALUATION_MS_MAX).contains(&self.deadline_ms) {
-            let what = format!("must be 1 to {EVALUATION_MS_MAX}: no ballot waits longer");
-            return Err(SetupFailure::setting("evaluate.model.deadline_ms", what));
-        }
-        let provider = Provider {
-            service: self.service()?,
-            api: self.api,
-            model: self.model.clone(),
-            key_file: self.key_file.clone(),
-            output_tokens_max: self.output_tokens_max,
-        };
-        provider
-            .headers()
-            .map_err(|fault| SetupFailure::setting("evaluate.model.key_file", fault))?;
-        Ok(ModelEvaluator {
-            quarantine: Arc::clone(quarantine),
-            provider,
-            instructions: self.instructions.clone(),
-            input_bytes_max: self.input_bytes_max,
-            deadline: Duration::from_millis(self.deadline_ms),
-        })
     }
 
-    fn service(&self) -> Result<HttpService, SetupFailure> {
-        let bad_url = |fault| SetupFailure::setting("evaluate.model.url", fault);
+    pub(super) fn service(&self) -> Result<HttpService, BadSetting> {
+        let bad_url = |fault| BadSetting::new("url", fault);
         if self.url.starts_with("http:") {
             return HttpService::local(&self.url).map_err(bad_url);
         }
@@ -113,15 +97,14 @@ impl ModelConfig {
             true => ExternalConnector::with_system_roots(None),
             false => ExternalConnector::new(&self.authority, None, "http/1.1"),
         };
-        let connector = connector.map_err(|fault| {
-            SetupFailure::setting("evaluate.model.authority", fault.to_string())
-        })?;
+        let connector =
+            connector.map_err(|fault| BadSetting::new("authority", fault.to_string()))?;
         let service = HttpService::new(url, connector);
         match self.proxy.as_str() {
             "" => Ok(service),
             proxy => service
                 .through_proxy(proxy)
-                .map_err(|fault| SetupFailure::setting("evaluate.model.proxy", fault)),
+                .map_err(|fault| BadSetting::new("proxy", fault)),
         }
     }
 }

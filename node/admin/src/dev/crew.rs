@@ -1,0 +1,297 @@
+//! The workers and reviewers of a development organism: their providers, their keys, and a first brief.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_client::Failure;
+use redlatch_link::config::{self, Sources};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access};
+use redlatch_types::limits::RUN_PARTIES_MAX;
+use toml::{Table, Value};
+use zeroize::Zeroizing;
+
+use crate::found::provider::{CHOICES, Provider, REVIEWER, WORKER};
+
+/// The brief that the user fills in.
+const BRIEF_FILE: &str = "mission.toml";
+
+/// Reads a variable of the user.
+type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// The providers that the user has chosen.
+#[derive(Args)]
+pub(super) struct CrewOptions {
+    /// Start a worker: claude, codex, gemini, a file NAME.toml, or a command. Repeat it for fallbacks. The key comes
+    /// from ANTHROPIC_API_KEY, OPENAI_API_KEY or GEMINI_API_KEY.
+    #[arg(long, value_name = "PROVIDER", requires_all = ["check", "reviewer"])]
+    worker: Vec<String>,
+    /// Start a reviewer, with the same choices; may be repeated.
+    #[arg(long, value_name = "PROVIDER", requires = "worker")]
+    reviewer: Vec<String>,
+}
+
+/// A worker or reviewer.
+pub(super) struct Member {
+    name: String,
+    folder: PathBuf,
+    provider: Provider,
+    /// What the sandbox must show of the program.
+    programs: Vec<PathBuf>,
+    /// The key files to write.
+    keys: Vec<(PathBuf, Zeroizing<String>)>,
+}
+
+fn usage(text: String) -> Failure {
+    Failure::new(ExitCode::Usage, text)
+}
+
+/// The names of the services with this role, in their order.
+fn names(role: &'static str) -> impl Iterator<Item = String> {
+    let later = (2..=RUN_PARTIES_MAX).map(move |number| format!("{role}-{number}"));
+    [role.to_owned()].into_iter().chain(later)
+}
+
+impl CrewOptions {
+    /// Finds programs and keys. Changes nothing.
+    ///
+    /// # Errors
+    /// [`Failure`] if a program or a key is missing.
+    pub(super) fn members(
+        &self,
+        organism: &Path,
+        variables: Variables<'_>,
+    ) -> Result<Vec<Member>, Failure> {
+        let mut members = Vec::new();
+        for (role, choices) in [(WORKER, &self.worker), (REVIEWER, &self.reviewer)] {
+            if choices.len() > RUN_PARTIES_MAX {
+                return Err(usage(format!("--{role} is given {} times", choices.len()))
+                    .hint(format!("a step can have at most {RUN_PARTIES_MAX}")));
+            }
+            for (name, choice) in names(role).zip(choices) {
+                let provider = Provider::read(role, choice)?;
+                let is_name = choice.chars().all(|it| it.is_alphanumeric() || it == '-');
+                if is_name && find_program(choice, variables).is_none() {
+                    return Err(usage(format!(
+                        "--{role} {choice}: this program is not in your PATH"
+                    ))
+                    .hint(format!("install it, or {CHOICES}")));
+                }
+                let folder = organism.join("clients").join(&name);
+                let lines = ["command", "ready_command"]
+                    .into_iter()
+                    .filter_map(|it| provider.section.get(it)?.as_str());
+                let programs = lines.filter_map(|it| find_program(it, variables));
+                members.push(Member {
+                    programs: programs.flat_map(installed_files).collect(),
+                    keys: keys(&provider, &folder, variables)?,
+                    name,
+                    folder,
+                    provider,
+                });
+            }
+        }
+        Ok(members)
+    }
+}
+
+/// The program with which a line begins, if it is in the user's `PATH` or has an absolute path.
+fn find_program(line: &str, variables: Variables<'_>) -> Option<PathBuf> {
+    let name = line.split_whitespace().find(|it| !it.contains('='))?;
+    let folders = variables("PATH")?;
+    let mut paths = std::env::split_paths(&folders).map(|it| it.join(name));
+    paths.find(|it| it.is_absolute() && it.is_file())
+}
+
+/// A program, and the target of its link. An update points that link to another file of the folder `versions`.
+fn installed_files(program: PathBuf) -> [PathBuf; 2] {
+    let real = program.canonicalize().unwrap_or_else(|_| program.clone());
+    let versions = real.parent().filter(|it| it.ends_with("versions"));
+    [program, versions.unwrap_or(&real).to_owned()]
+}
+
+/// Takes keys from their variables. Only files directly in the service's folder are ever written.
+fn keys(
+    provider: &Provider,
+    folder: &Path,
+    variables: Variables<'_>,
+) -> Result<Vec<(PathBuf, Zeroizing<String>)>, Failure> {
+    let mut keys = Vec::new();
+    for (variable, name) in provider
+        .key_files()
+        .filter(|(_, it)| it.components().count() == 1)
+    {
+        let (file, role) = (folder.join(name), provider.role);
+        match variables(variable).map(Zeroizing::new) {
+            Some(key) if !key.trim().is_empty() => keys.push((file, key)),
+            _ if file.exists() => {}
+            _ => {
+                let text = format!("the {role} needs a key, but {variable} is not set");
+                return Err(
+                    usage(text).hint("export that variable: the sandbox does not see your login")
+                );
+            }
+        }
+    }
+    Ok(keys)
+}
+
+/// Name and role of each member.
+pub(super) fn roles(members: &[Member]) -> Vec<(String, &'static str)> {
+    members
+        .iter()
+        .map(|it| (it.name.clone(), it.provider.role))
+        .collect()
+}
+
+/// Gives each service its provider and its keys, in place of earlier ones.
+///
+/// # Errors
+/// [`Failure`] if the organism has other services.
+pub(super) fn configure(organism: &Path, members: &[Member]) -> Result<(), Failure> {
+    let is_service = |name: &String| {
+        organism
+            .join("clients")
+            .join(name)
+            .join("runner.toml")
+            .exists()
+    };
+    let services = names(WORKER).chain(names(REVIEWER)).filter(is_service);
+    if !members.is_empty() && !services.eq(members.iter().map(|it| it.name.clone())) {
+        let text = format!(
+            "the organism in {} has another number of workers or reviewers",
+            organism.display()
+        );
+        return Err(
+            usage(text).hint("leave out --worker and --reviewer, or choose an empty folder")
+        );
+    }
+    members.iter().try_for_each(Member::configure)
+}
+
+impl Member {
+    fn configure(&self) -> Result<(), Failure> {
+        for (file, key) in &self.keys {
+            file::replace_file(file, key.trim().as_bytes(), Access::Private)?;
+        }
+        let path = self.folder.join("runner.toml");
+        let mut settings: Table = config::load(&Sources::none().file(&path))?;
+        settings.insert(
+            self.provider.role.to_owned(),
+            self.provider.section.clone().into(),
+        );
+        if let Some(Value::Array(toolchains)) = settings
+            .get_mut("sandbox")
+            .and_then(|it| it.get_mut("toolchains"))
+        {
+            let listed = toolchains
+                .iter()
+                .filter_map(Value::as_str)
+                .map(PathBuf::from);
+            let listed: BTreeSet<PathBuf> = listed.collect();
+            let is_hidden = |path: &Path| !path.ancestors().any(|it| listed.contains(it));
+            let added = super::project::outermost(self.programs.clone(), is_hidden);
+            toolchains.extend(added.iter().map(|it| Value::from(it.display().to_string())));
+        }
+        Ok(file::replace_file(
+            &path,
+            config::print(&settings)?.as_bytes(),
+            Access::Private,
+        )?)
+    }
+}
+
+/// Writes a brief that lacks only its texts.
+///
+/// # Errors
+/// [`Failure`] if the file cannot be written.
+pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<(), Failure> {
+    let (branch, check) = (Value::from(branch), Value::from(check));
+    let brief = format!(
+        "# What must be true at the end.\ngoal = \"\"\n\n\
+         [[steps]]\n# What the worker must do.\nwork = \"\"\nland = {branch}\n\n\
+         # Without this step, a person judges the result.\n[[steps]]\nphase = \"acceptance\"\ncommand = {check}\n"
+    );
+    Ok(file::create_file(
+        &organism.join(BRIEF_FILE),
+        brief.as_bytes(),
+        Access::Public,
+    )?)
+}
+
+/// The commands that lead to the first mission.
+pub(super) fn next_commands(organism: &Path) -> String {
+    let folder = organism.display().to_string().replace('\'', r"'\''");
+    [
+        &format!("export REDLATCH_DIR='{folder}'"),
+        &format!("${{EDITOR:-vi}} \"$REDLATCH_DIR/{BRIEF_FILE}\"    # fill in goal and work"),
+        &format!("redlatch mission new \"$REDLATCH_DIR/{BRIEF_FILE}\""),
+        "redlatch mission confirm m1 && redlatch mission watch m1",
+    ]
+    .map(|line| format!("  {line}\n"))
+    .concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::found::init::{self, Shape};
+
+    #[test]
+    fn gives_each_service_its_provider_and_key_and_only_workers_a_grant() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let home = folder.path().canonicalize().expect("a path");
+        let (organism, versions) = (home.join("organism"), home.join("versions"));
+        file::create_private_folder(&versions).expect("created");
+        file::create_file(&versions.join("1"), b"", Access::Public).expect("written");
+        std::os::unix::fs::symlink(versions.join("1"), home.join("claude")).expect("linked");
+        let members = |workers: &[&str], key: &str| {
+            let options = CrewOptions {
+                worker: workers.iter().map(ToString::to_string).collect(),
+                reviewer: vec!["sh review.sh".to_owned()],
+            };
+            options.members(&organism, &|name| match name {
+                "PATH" => Some(home.display().to_string()),
+                _ => Some(key.to_owned()),
+            })
+        };
+        for (workers, reason) in [
+            (&["claude"][..], "ANTHROPIC_API_KEY is not set"),
+            (&["cluade"], "not in your PATH"),
+            (&["sh a"; 9], "9 times"),
+        ] {
+            let failure = members(workers, "").err().expect(reason);
+            assert!(failure.text.contains(reason), "{failure}");
+        }
+
+        let first = members(&["claude", "sh a"], "secret\n").expect("complete");
+        let mut shape = Shape::default().with_checks(Vec::new());
+        shape.crew = roles(&first);
+        let genesis = init::make(&organism, &shape).expect("made");
+        let holders: Vec<_> = genesis
+            .grants
+            .iter()
+            .map(|it| it.subject_id.as_str())
+            .collect();
+        assert_eq!(holders, ["agent", "worker", "worker-2"]);
+        configure(&organism, &first).expect("configured");
+
+        let again = members(&["claude", "sh b"], "").expect("the key is stored");
+        configure(&organism, &again).expect("configured");
+        let key = file::read_private(&again[0].folder.join("claude.key")).expect("private");
+        assert_eq!(&key[..], b"secret");
+        let settings = |at: usize| -> serde_json::Value {
+            config::load(&Sources::none().file(again[at].folder.join("runner.toml")))
+                .expect("valid")
+        };
+        assert_eq!(
+            settings(0)["sandbox"]["toolchains"],
+            serde_json::json!([home.join("claude"), versions])
+        );
+        assert_eq!(settings(1)["worker"]["command"], "sh b");
+        assert_eq!(settings(2)["reviewer"]["command"], "sh review.sh");
+        let fewer = members(&["claude"], "").expect("complete");
+        configure(&organism, &fewer).expect_err("worker-2 would go on");
+    }
+}

@@ -1,0 +1,263 @@
+//! The demo with `--worker`: a person confirms a mission, and services do the rest.
+//!
+//! ```text
+//!   run 1, worker:    rate limit ─▶ crossover
+//!   run 2, worker-2:  commit ─▶ check ─▶ CHANGE
+//!   run 3, worker-2:  commit ─▶ check ─▶ APPROVE ─▶ landed ─▶ acceptance ─▶ complete
+//! ```
+//!
+//! The services and their sandboxes are real. Their programs are scripts, so the demo needs no provider and no key.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use redlatch_client::Failure;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::world::Monotonic;
+use redlatch_types::event::Event;
+use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1, RunChange};
+use tokio::process::Command;
+
+use super::cluster::DemoCluster;
+use super::journal::{Journal, read_all_leaves};
+use super::landing::missing_in_journal;
+use super::repository::Repository;
+use super::timeline::{expect, held, print_detail, print_leaf, print_scene, short, typed};
+
+/// The program with the bug.
+const PROGRAM: &str = "[ $(($1 % 4)) = 0 ]\n";
+const TEST: &str = r#"sh leap.sh 2000 && sh leap.sh 2024 || { echo "FAILED: 2000 and 2024 are leap years"; exit 1; }
+if sh leap.sh 1900; then echo "FAILED: 1900 is no leap year"; exit 1; fi
+echo "3 years passed"
+"#;
+/// Repairs only the tested year, until its packet has the reviewer's finding.
+const WORKER: &str = r#"if grep -q 'the year 2100' "$REDLATCH_PACKET"; then
+    echo '[ $(($1 % 4 == 0 && $1 % 100 != 0 || $1 % 400 == 0)) = 1 ]' > leap.sh
+else
+    echo '[ $(($1 % 4 == 0 && $1 != 1900)) = 1 ]' > leap.sh
+fi
+sh test.sh
+"#;
+/// Objects to a special case for the tested year.
+const REVIEWER: &str = r#"if git show "$REDLATCH_COMMIT:leap.sh" | grep -q 1900; then
+    echo '{"verdict": "CHANGE", "summary": "Only the tested year is repaired.", "findings": ["leap.sh accepts the year 2100"]}'
+else
+    echo '{"verdict": "APPROVE", "summary": "No year is a special case.", "findings": []}'
+fi
+"#;
+/// The worker can change neither the test nor the reviewer's script.
+const BRIEF: &str = "goal = 'Leap years follow the Gregorian calendar'\n\
+    [[steps]]\nwork = 'Repair leap.sh, so that test.sh passes'\npaths = ['leap.sh']\n\
+    [[steps]]\nphase = 'acceptance'\ncommand = 'sh test.sh'\n";
+const OPTIONS: [[&str; 2]; 5] = [
+    ["--repo", "work"],
+    ["--check", "sh test.sh"],
+    ["--worker", "echo scripted rate limit; exit 75"],
+    ["--worker", "sh scripted-worker.sh"],
+    ["--reviewer", "sh scripted-reviewer.sh"],
+];
+/// One runner, two workers and one reviewer.
+const SERVICES: usize = 4;
+/// Timeout for one event of the mission.
+const EVENT_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The events of the mission so far.
+struct Story {
+    journal: Journal,
+    events: Vec<MissionEventV1>,
+}
+
+/// Shows a mission that runs by itself.
+///
+/// # Errors
+/// [`Failure`] if the journal has another event than expected, or if a command fails.
+pub(super) async fn play(cluster: &mut DemoCluster) -> Result<(), Failure> {
+    print_scene("a repository has a failing test")?;
+    let repository = Repository::without_gate(cluster)?;
+    for (name, content) in [
+        ("leap.sh", PROGRAM),
+        ("test.sh", TEST),
+        ("scripted-worker.sh", WORKER),
+        ("scripted-reviewer.sh", REVIEWER),
+    ] {
+        repository.commit(name, content)?;
+    }
+    expect_test(&repository, 1).await?;
+
+    print_scene(
+        "start an organism with two workers and a reviewer; their programs are scripts, not models",
+    )?;
+    cluster.open_with(OPTIONS.as_flattened(), SERVICES).await?;
+    let nodes = cluster.client()?.another_connection()?;
+    let mut story = Story {
+        journal: Journal::new(nodes, cluster.size().await?),
+        events: Vec::new(),
+    };
+
+    print_scene("a person confirms the mission, and then no one types")?;
+    file::replace_file(
+        &cluster.folder().join("m1.toml"),
+        BRIEF.as_bytes(),
+        Access::Public,
+    )?;
+    for command in [
+        &["mission", "new", "m1.toml"][..],
+        &["--as", "approver", "mission", "confirm", "m1", "--yes"],
+    ] {
+        let arguments = [&["--dir", cluster.dir()][..], command].concat();
+        typed(&cluster.tool.typed(&arguments))?;
+        cluster.tool.run_to_success(&arguments).await?;
+    }
+    story.follow_mission().await?;
+    story.expect_one_landing(cluster, &repository).await?;
+    story.expect_no_help_and_no_leftovers()?;
+
+    print_scene("the person returns")?;
+    repository.pull()?;
+    expect_test(&repository, 0).await
+}
+
+/// Runs the test in the work tree.
+async fn expect_test(repository: &Repository, code: i32) -> Result<(), Failure> {
+    typed("sh test.sh")?;
+    let ran = Command::new("sh")
+        .arg("test.sh")
+        .current_dir(repository.work())
+        .output()
+        .await;
+    let ran = ran.map_err(FileError::io("test", repository.work()))?;
+    print_detail("test", &String::from_utf8_lossy(&ran.stdout))?;
+    expect(
+        ran.status.code() == Some(code),
+        format!("exit code {code}"),
+        ran.status,
+    )
+}
+
+impl Story {
+    async fn follow_mission(&mut self) -> Result<(), Failure> {
+        self.expect_events(&["drafted", "readied", "confirmed", "opened"])
+            .await?;
+        print_scene("the first scripted worker reports a rate limit, and its fallback takes over")?;
+        self.expect_events(&[
+            "run_dispatched to worker",
+            "run_started",
+            "run_ended: rate_limited",
+        ])
+        .await?;
+        let checked = [
+            "run_dispatched to worker-2",
+            "run_started",
+            "run_delivered",
+            "run_checked",
+        ];
+        self.expect_events(&checked).await?;
+        print_scene(
+            "the test passes, but the repair covers only one year: the reviewer answers CHANGE",
+        )?;
+        self.expect_events(&["run_ended: change_requested"]).await?;
+        print_scene("the next run gets the finding; its commit is checked, approved and landed")?;
+        self.expect_events(&checked).await?;
+        self.expect_events(&["run_approved by reviewer", "landed", "advanced"])
+            .await?;
+        print_scene("a runner proves the acceptance step, and the mission completes")?;
+        self.expect_events(&["claimed", "proven", "advanced", "closed: complete"])
+            .await
+    }
+
+    /// Reads and prints the next events. Besides cleaning and assignments, they must be exactly these.
+    async fn expect_events(&mut self, mut expected: &[&str]) -> Result<(), Failure> {
+        while let [next, later @ ..] = expected {
+            let (at, event) = self.next_event(next).await?;
+            let text = describe(&event.change);
+            print_leaf(at, "MISSION", &format!("m1 {text}"))?;
+            if !matches!(
+                event.change,
+                MissionChange::Assigned(_) | MissionChange::Run(_, RunChange::Cleaned)
+            ) {
+                expect(text == *next, next, &text)?;
+                expected = later;
+            }
+            self.events.push(event);
+        }
+        Ok(())
+    }
+
+    async fn next_event(&mut self, expected: &str) -> Result<(u64, MissionEventV1), Failure> {
+        let until = Monotonic::now().plus(EVENT_TIMEOUT);
+        while Monotonic::now() < until {
+            if let Some((at, Event::Mission(event))) = self.journal.next(POLL_INTERVAL).await? {
+                return Ok((at, *event));
+            }
+        }
+        Err(missing_in_journal(expected))
+    }
+
+    async fn expect_one_landing(
+        &self,
+        cluster: &DemoCluster,
+        repository: &Repository,
+    ) -> Result<(), Failure> {
+        let approved = self.events.iter().rev().find_map(|it| match &it.change {
+            MissionChange::Run(_, RunChange::Delivered(commit)) => Some(hex::encode(&commit.0)),
+            _ => None,
+        });
+        let head = repository
+            .head()?
+            .map_or("nothing".to_owned(), |it| it.to_string());
+        expect(
+            approved.as_ref() == Some(&head),
+            "main at the approved commit",
+            &head,
+        )?;
+        held(&format!(
+            "main is at {}, the commit that was checked and approved",
+            short(head)
+        ))?;
+        cluster.wait_for_leaves(self.journal.position()).await?;
+        for name in cluster.nodes()? {
+            let leaves = read_all_leaves(&cluster.node(&name)?).await?;
+            let count = leaves
+                .iter()
+                .filter(|(it, _)| matches!(it, Event::Committed(_)))
+                .count();
+            expect(count == 1, format!("one COMMIT on {name}"), count)?;
+        }
+        held("three runs led to exactly one landing, in every node's journal")
+    }
+
+    fn expect_no_help_and_no_leftovers(&self) -> Result<(), Failure> {
+        let answers = self
+            .events
+            .iter()
+            .filter(|it| matches!(it.basis, MissionBasis::Answer(_)))
+            .count();
+        expect(answers == 1, "one answer of a person", answers)?;
+        held("the confirmation was the only answer of a person")?;
+        let mut uncleaned = BTreeSet::new();
+        for event in &self.events {
+            match &event.change {
+                MissionChange::Run(id, RunChange::Started(_)) => uncleaned.insert(id),
+                MissionChange::Run(id, RunChange::Cleaned) => uncleaned.remove(id),
+                _ => continue,
+            };
+        }
+        expect(uncleaned.is_empty(), "no uncleaned run", uncleaned.len())?;
+        held(
+            "the workers reported each checkout and its processes gone, before the mission completed",
+        )
+    }
+}
+
+fn describe(change: &MissionChange) -> String {
+    let word = change.word();
+    match change {
+        MissionChange::Assigned(agent) => format!("{word} to {agent}"),
+        MissionChange::Run(_, RunChange::Dispatched(it)) => format!("{word} to {}", it.worker),
+        MissionChange::Run(_, RunChange::Approved(reviewer)) => format!("{word} by {reviewer}"),
+        MissionChange::Run(_, RunChange::Ended(end, _)) => format!("{word}: {end}"),
+        MissionChange::Closed(packet) => format!("{word}: {}", packet.disposition),
+        _ => word.to_owned(),
+    }
+}
