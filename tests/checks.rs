@@ -1,6 +1,8 @@
 //! Named checks with real runners: from `redlatch dev --repo` to a landing, races, outages, stops and missions.
 
+mod blocks;
 mod door;
+mod runs;
 
 use std::io::Write;
 use std::net::TcpListener;
@@ -169,6 +171,11 @@ struct Runner {
 impl Runner {
     /// Starts a runner that can read the folder `signals`. `data` tells two processes of one name apart.
     fn start(organism: &Organism, name: &str, data: &str) -> Runner {
+Runner::start_with(organism, name, data, "")
+}
+
+/// The same, with another section in its configuration.
+fn start_with(organism: &Organism, name: &str, data: &str, section: &str) -> Runner {
         let client = organism
             .organism_folder()
             .join(format!("clients/{name}/client.toml"));
@@ -176,7 +183,7 @@ impl Runner {
         let mut config: toml::Table = text.parse().expect("TOML");
         config.retain(|key, _| ["genesis", "policy", "signing_key", "nodes", "tls"].contains(&key));
         let (file, port) = (client.with_file_name("service.toml"), free_port());
-        std::fs::write(&file, config.to_string()).expect("writable");
+        std::fs::write(&file, config.to_string() + section).expect("writable");
         std::fs::create_dir_all(organism.path("signals")).expect("writable");
         let mut runner = command(&binary("redlatch-runner"));
         runner.arg("--config").arg(file);
@@ -232,6 +239,14 @@ fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
     (organism, clone)
 }
 
+fn leader(organism: &Organism) -> &'static str {
+    eventually("a node leads", STEP_TIMEOUT, || {
+        let status = organism.status();
+        let leader = status["nodes"].as_array()?.iter().find(|it| it["role"] == "leader")?;
+        ["n1", "n2", "n3"].into_iter().find(|it| leader["name"] == *it)
+    })
+}
+
 /// Commits a test that runs until the file `signals/NAME` exists.
 fn commit_held_test(organism: &Organism, clone: &Checkout, name: &str) -> String {
     let signal = organism.path(&format!("signals/{name}"));
@@ -269,6 +284,7 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     a_failure_names_its_test_and_counts_the_tries(&clone);
     a_receipt_for_another_command_does_not_count(&clone);
     persons_decide_a_redefinition_and_a_waiver(&clone);
+    blocks::a_block_adds_its_checks_and_shows_their_receipts(&clone);
 
     clone.git("checkout -q -b topic");
     let commit = clone.commit("topic.test", "true\n");
@@ -435,18 +451,7 @@ fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() 
     let second = Runner::start(&organism, "second", "second");
     first.process.kill();
     landing.wait_for("running on second");
-    let status = organism.status();
-    let is_leader = |name: &&str| {
-        status["nodes"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .any(|it| it["name"] == *name && it["role"] == "leader")
-    };
-    let leader = ["n1", "n2", "n3"]
-        .into_iter()
-        .find(is_leader)
-        .expect("a leader");
+let leader = leader(&organism);
     organism.kill(leader);
     organism.file("signals/a", "");
     landing.assert_exit(0, &["passed on second"]);

@@ -2,21 +2,26 @@
 //!
 //! Only the leader's memory knows who runs what. A job is free again when its runner is silent for [`LEASE`]. A new
 //! leader learns the running jobs from the next calls. Two runners may then run one job, and the first result counts.
+//!
+//! Workers and reviewers ask in the same way, and each call is a heartbeat. The leader tells a fallback to take over
+//! from a silent worker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use redlatch_journal::checks::CheckJob;
-use redlatch_journal::mission::NextAct;
+use redlatch_journal::mission::{Duty, NextAct, Run};
 use redlatch_journal::{Authority, IndexKey};
 use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_types::records::ClientIdentityV1;
+use redlatch_types::records::{ClientIdentityV1, DutyKind};
 use redlatch_types::{Digest, SubjectId};
 
 /// How long a silent runner keeps its jobs.
 const LEASE: Duration = Duration::from_secs(10);
+/// How long a worker may be silent before a fallback takes over.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// A job that one runner may take.
 #[derive(Clone, Debug)]
@@ -36,6 +41,7 @@ struct Runner {
     heard_at: Monotonic,
     jobs: Vec<Vec<u8>>,
     skipped: Vec<Vec<u8>>,
+    announcement: Option<v1::Announcement>,
 }
 
 /// The runners that have asked for work recently.
@@ -47,6 +53,10 @@ pub(crate) struct Dispatch {
     /// keep the runners from the others.
     turns: BTreeMap<SubjectId, u64>,
     last_turn: u64,
+    /// When each worker or reviewer has called last.
+    heartbeats: BTreeMap<SubjectId, Monotonic>,
+    /// Since when heartbeats arrive without a gap. Before that, another node may have got them.
+    listens_since: Option<Monotonic>,
 }
 
 /// The id under which runners know one try of a check.
@@ -91,6 +101,97 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
 }
 
 impl Dispatch {
+    /// Takes the heartbeat of a worker or reviewer, and returns its jobs.
+    pub(crate) fn open_duties(
+        &mut self,
+        authority: &Authority,
+        name: &SubjectId,
+        now: Monotonic,
+    ) -> Vec<OpenJob> {
+        self.take_heartbeat(name, now);
+        let duties = authority
+            .duties(name)
+            .into_iter()
+            .chain(self.takeover(authority, name, now));
+        let job = |duty: Duty| {
+            // Reviewers share one job. Every other duty belongs to one subject.
+            let owner = if duty.kind == DutyKind::Review {
+                ""
+            } else {
+                name.as_str()
+            };
+            OpenJob {
+                id: Digest::of_parts(&[
+                    &duty.id.0,
+                    duty.kind.word().as_bytes(),
+                    b"/",
+                    owner.as_bytes(),
+                ]),
+                kind: Kind::Duty(v1::Duty {
+                    mission: duty.mission.0,
+                    kind: duty.kind.to_string(),
+                    id: duty.id.0.to_vec(),
+                }),
+                subject: name.clone(),
+                since: 0,
+            }
+        };
+        duties.map(job).collect()
+    }
+
+    fn take_heartbeat(&mut self, name: &SubjectId, now: Monotonic) {
+        if self.heartbeats.values().all(|it| now.since(*it) >= LEASE) {
+            self.listens_since = Some(now);
+        }
+        self.heartbeats.insert(name.clone(), now);
+    }
+
+    fn is_silent(&self, worker: &SubjectId, now: Monotonic) -> bool {
+        let mut signs = self.listens_since.iter().chain(self.heartbeats.get(worker));
+        signs.all(|it| now.since(*it) >= SILENCE_MAX)
+    }
+
+    /// The duty of the first fallback that answers, if the mission waits for a silent worker.
+    fn takeover(&self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Option<Duty> {
+        let mission = authority.mission(authority.mission_in_slot()?)?;
+        let duty = authority
+            .duties(&mission.agent)
+            .into_iter()
+            .find(|it| it.kind.is_transferable())?;
+        let run = mission.work.run.as_ref()?;
+        let is_free = |worker| {
+            run.landing()
+                .is_none_or(|it| authority.check_stopped_by(&it, worker).is_none())
+        };
+        let mut fallbacks = run.terms.fallbacks_of(&mission.agent);
+        let is_next = fallbacks.find(|it| is_free(*it) && !self.is_silent(it, now)) == Some(name);
+        (is_next && self.is_silent(&mission.agent, now)).then_some(Duty {
+            kind: DutyKind::TakeOver,
+            ..duty
+        })
+    }
+
+    /// The workers and reviewers that ask for work. Only the parties of `run` keep their log about it.
+    pub(crate) fn crew(&self, run: Option<&Run>) -> Vec<v1::CrewMember> {
+        let announced: BTreeMap<_, _> = self
+            .alive()
+            .filter_map(|it| Some((&it.name, it.announcement.clone()?)))
+            .collect();
+        let mut announced = Vec::from_iter(announced);
+        announced.sort_by_key(|(_, it)| it.priority);
+        let member = |(name, mut announcement): (&SubjectId, v1::Announcement)| {
+            let own = run.filter(|it| it.worker == *name || it.terms.reviewers.contains(name));
+            announcement
+                .log
+                .take_if(|log| own.is_none_or(|it| log.id != it.id.0));
+            v1::CrewMember {
+                name: name.to_string(),
+                announcement: Some(announcement),
+            }
+        };
+        announced.into_iter().map(member).collect()
+    }
+
     /// Answers a runner. `open` are the jobs that it may run.
     pub(crate) fn answer(
         &mut self,
@@ -125,6 +226,7 @@ impl Dispatch {
             heard_at: now,
             jobs,
             skipped: request.skipped,
+            announcement: request.announcement,
         };
         self.runners.insert(key, runner);
         v1::WorkResponse {
@@ -225,6 +327,20 @@ mod tests {
             ask(&mut dispatch, 2, &[1], &[], start.plus(LEASE)).ended,
             [[1; 32]]
         );
+    }
+
+    #[test]
+    fn a_worker_is_silent_only_while_this_node_hears_the_others() {
+        let (mut dispatch, start) = (Dispatch::default(), Monotonic::now());
+        let [worker, fallback]: [SubjectId; 2] =
+            ["worker", "fallback"].map(|it| it.parse().expect("a name"));
+        dispatch.take_heartbeat(&worker, start);
+        // Another node leads until second 100.
+        for second in 100..=130 {
+            let now = start.plus(Duration::from_secs(second));
+            dispatch.take_heartbeat(&fallback, now);
+            assert_eq!(dispatch.is_silent(&worker, now), second == 130);
+        }
     }
 
     #[test]

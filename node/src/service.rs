@@ -172,6 +172,14 @@ impl<E: Engine> Authority for AuthorityService<E> {
         checks::work(&self.0, &caller, request.into_inner()).map(Response::new)
     }
 
+    async fn crew(
+        &self,
+        request: Request<v1::CrewRequest>,
+    ) -> Result<Response<v1::CrewResponse>, Status> {
+        let caller = self.caller(&request, Access::Enrolled)?;
+        checks::crew(&self.0, &caller).map(Response::new)
+    }
+
     async fn presence(
         &self,
         request: Request<v1::PresenceRequest>,

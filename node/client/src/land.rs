@@ -176,6 +176,15 @@ impl Client {
         let (answer, failure) = land(self.for_call().await?, request.clone()).await?;
         Unsuccessful::unless(failure, answer)
     }
+
+    /// Gets the named checks of a landing run, without proposing it. The gate must have the commit.
+    pub(crate) async fn pass_checks(&self, mut request: Land) -> Result<(), Failure> {
+        let client = &self.for_call().await?;
+        let (signer, in_force) = &client.signer().await?;
+        let resolved = complete(&mut request, client, signer, in_force)?;
+        let plan = plan(&request, resolved, client, signer, in_force).await?;
+        checks::collect(client, signer, in_force, &plan).await.map(drop)
+    }
 }
 
 /// The answer, and the failure that the gate reports after the push. Begins again if a change to the organism voids the

@@ -3,16 +3,12 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use base64::Engine as _;
-use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
+use redlatch_client::secret::{MASK, forms};
 use zeroize::Zeroizing;
 
 /// How much of the beginning of an output is kept, and of its end.
 const HEAD_BYTES: usize = 768 << 10;
 const TAIL_BYTES: usize = 256 << 10;
-const MASK: &[u8] = b"[masked]";
-/// A shorter part of a credential is not masked by itself.
-const PART_BYTES_MIN: usize = 8;
 
 /// The output of one program. Its memory is bounded, however much the program writes.
 pub(crate) struct Output {
@@ -25,44 +21,12 @@ pub(crate) struct Output {
     total: u64,
 }
 
-/// A credential as it is, each of its lines, and its usual encodings.
-fn forms_of(secret: &str) -> Vec<String> {
-    let json = serde_json::Value::from(secret).to_string();
-    let in_url = |it: u8| match it.is_ascii_alphanumeric() || b"-._~".contains(&it) {
-        true => char::from(it).to_string(),
-        false => format!("%{it:02X}"),
-    };
-    let mut forms = vec![
-        secret.to_owned(),
-        json[1..json.len() - 1].to_owned(),
-        secret.bytes().map(in_url).collect(),
-        hex::encode(secret),
-    ];
-    forms.extend(secret.lines().map(|it| it.trim().to_owned()));
-    // In a longer text, such as `user:password`, the credential can begin at any of three offsets.
-    for rest in (0..3).filter_map(|it| secret.as_bytes().get(it..)) {
-        let whole_groups = &rest[..rest.len() / 3 * 3];
-        forms.extend(
-            [BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD].map(|it| it.encode(whole_groups)),
-        );
-    }
-    forms
-}
-
 impl Output {
     pub(crate) fn new<'a>(secrets: impl Iterator<Item = &'a str>) -> Output {
-        let mut forms: Vec<String> = secrets
-            .flat_map(forms_of)
-            .filter(|it| it.len() >= PART_BYTES_MIN)
-            .collect();
-        forms.sort();
-        forms.dedup();
+        let forms = forms(secrets);
         Output {
-            margin: forms.iter().map(String::len).max().unwrap_or(0),
-            forms: forms
-                .into_iter()
-                .map(|it| Zeroizing::new(it.into_bytes()))
-                .collect(),
+            margin: forms.iter().map(|it| it.len()).max().unwrap_or(0),
+            forms,
             head: Vec::new(),
             tail: VecDeque::new(),
             total: 0,
@@ -124,6 +88,7 @@ impl Output {
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine as _;
     use base64::prelude::BASE64_STANDARD;
 
     use super::*;

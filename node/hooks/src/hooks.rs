@@ -43,6 +43,8 @@ const EVIDENCE_SENDERS: [ActorKind; 4] = [
     ActorKind::Operator,
     ActorKind::Runner,
 ];
+/// The kinds of subjects that may push logs. A worker is an agent.
+const LOG_SENDERS: [ActorKind; 2] = [ActorKind::Agent, ActorKind::Runner];
 /// The kinds of subjects that may push candidates.
 const CANDIDATE_SENDERS: [ActorKind; 3] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator];
 
@@ -103,7 +105,7 @@ async fn judge(
                 .await
         }
         Push::Log(blob, digest, client) => {
-            check_client(configured, &client, &blob, &[ActorKind::Runner]).await?;
+            check_client(configured, &client, &blob, &LOG_SENDERS).await?;
             repository.check_blob(&blob, &digest, LOG_BYTES_MAX).await
         }
         Push::Landing(landing, intent) => {

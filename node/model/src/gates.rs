@@ -112,12 +112,16 @@ fn needed(authority: &Authority) -> BTreeSet<Digest> {
         .values()
         .filter(|it| authority.open_check(it).is_some());
     let missions = authority.missions.iter().flat_map(|it| it.live.values());
+    let delivered = missions
+        .clone()
+        .filter_map(|it| Some(it.work.run.as_ref()?.landing()?.candidate_digest()));
     let claims = missions
         .flat_map(|it| &it.path)
         .filter_map(|it| Some(it.claim.as_ref()?.value));
     of_intents
         .chain(checks.map(|it| it.request.land.candidate_digest()))
         .chain(claims)
+        .chain(delivered)
         .collect()
 }
 

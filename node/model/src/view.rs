@@ -476,5 +476,12 @@ pub fn persons_required(authority: &Authority) -> u64 {
 /// Whether something live can expire. State time must then move on even without client commands.
 pub fn needs_ticks(authority: &Authority) -> bool {
     let open_latch = authority.pending_latches().next().is_some();
-    open_latch || !authority.intents.is_empty() || !authority.transactions.is_empty()
+    let mission = authority
+        .mission_in_slot()
+        .and_then(|it| authority.mission(it));
+    let has_deadline = mission.is_some_and(|it| it.work.has_deadline());
+    open_latch
+        || has_deadline
+        || !authority.intents.is_empty()
+        || !authority.transactions.is_empty()
 }

@@ -11,6 +11,8 @@ use redlatch_link::transport::Tls;
 use redlatch_service::logs::Logs;
 use serde::{Deserialize, Serialize};
 
+use crate::model::ModelConfig;
+
 /// A runner's configuration file.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
@@ -37,6 +39,10 @@ pub struct RunnerConfig {
     pub missions: MissionSources,
     /// What a command sees, and its limits.
     pub sandbox: SandboxConfig,
+    /// Makes this process a worker. It then needs the key of an agent, and runs no checks.
+    pub worker: Option<ProviderConfig>,
+    /// Makes this process a reviewer, in the same way.
+    pub reviewer: Option<ProviderConfig>,
     /// The address for operators.
     pub listen: Listen,
     /// Format and filter of the log.
@@ -59,6 +65,8 @@ impl Default for RunnerConfig {
             repositories: BTreeMap::new(),
             missions: MissionSources::default(),
             sandbox: SandboxConfig::default(),
+            worker: None,
+            reviewer: None,
             listen: Listen::default(),
             logs: Logs::default(),
             tls: Tls::default(),
@@ -80,6 +88,59 @@ impl RunnerConfig {
             missions: own.missions,
             tls: own.tls,
             ..ClientConfig::default()
+        }
+    }
+}
+
+/// The section `[worker]` or `[reviewer]`: the program or model behind the service.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct ProviderConfig {
+    /// The provider's name, for people.
+    pub provider: String,
+    /// One line for `/bin/sh`. It runs in the checkout, with the prompt as its input.
+    pub command: String,
+    /// A line that must succeed in the sandbox before the service takes work. Empty: none.
+    pub ready_command: String,
+    /// What the provider can do, in the words that briefs use.
+    pub capabilities: Vec<String>,
+    /// The hosts to which the program sends code. With any, it has the host's network.
+    pub hosts: Vec<String>,
+    /// The service with the lowest one comes first in a brief that names none.
+    pub priority: u32,
+    /// How long the program may print nothing, in seconds.
+    pub idle_seconds: u64,
+    /// A program that fails has met a rate limit if the end of its output has one of these texts, in any letter case.
+    pub rate_limit_texts: Vec<String>,
+    /// Whether the worker takes delegated tasks. No person has confirmed their text.
+    pub accepts_delegation: bool,
+    /// The provider's keys: for each variable of the program, a file that only its owner can read.
+    pub key_files: BTreeMap<String, PathBuf>,
+    /// A model that reviews, in place of `command`.
+    pub model: Option<ModelConfig>,
+}
+
+impl Default for ProviderConfig {
+    fn default() -> ProviderConfig {
+        ProviderConfig {
+            provider: String::new(),
+            command: String::new(),
+            ready_command: String::new(),
+            capabilities: Vec::new(),
+            hosts: Vec::new(),
+            priority: 0,
+            idle_seconds: 600,
+            rate_limit_texts: [
+                "rate limit",
+                "rate_limit",
+                "usage limit",
+                "too many requests",
+            ]
+            .map(str::to_owned)
+            .into(),
+            accepts_delegation: false,
+            key_files: BTreeMap::new(),
+            model: None,
         }
     }
 }

@@ -4,13 +4,18 @@
 //!   leader ◀─ asks for work ─ pull ─▶ worker: prove the job ─▶ fetch ─▶ sandbox ─▶ log, receipt ─▶ gate, journal
 //! ```
 //!
-//! The runner listens for nothing and stores nothing that it needs after a restart. It must not decide a landing, and
-//! must not run a command outside the sandbox.
+//! With the key of an agent, the same program is the worker or the reviewer of runs: see `agent`.
+//!
+//! The runner listens for nothing. It must not decide a landing, and must not run a command outside the sandbox.
 
 #![forbid(unsafe_code)]
 
 #[cfg(not(madsim))]
+pub mod agent;
+#[cfg(not(madsim))]
 pub mod config;
+#[cfg(not(madsim))]
+pub mod model;
 pub mod pull;
 #[cfg(not(madsim))]
 pub mod sandbox;

@@ -13,6 +13,7 @@ use redlatch_service::diagnostics::{
     Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName,
 };
 use redlatch_types::Digest;
+use redlatch_types::records::DutyKind;
 
 /// Pause between two calls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -20,6 +21,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CALL_DEADLINE: Duration = Duration::from_secs(5);
 /// How long a job is left to other runners after it has ended here without a result.
 const SKIP_TIME: Duration = Duration::from_secs(45);
+/// The same for a duty whose repeat starts no program.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// How long a worker or reviewer goes on without a leader. It cannot learn of a RED meanwhile.
+const DISCONNECTED_MAX: Duration = Duration::from_secs(60);
 /// Most jobs that are skipped at a time.
 const SKIPPED_MAX: usize = 512;
 
@@ -31,16 +36,29 @@ pub trait Worker: Send + Sync + 'static {
     /// The nodes of the newest known roster.
     fn nodes(&self) -> BoxFuture<'_, Nodes>;
 
+    /// What a worker or reviewer says about itself. `None` for a runner of checks.
+    fn announcement(&self) -> Option<v1::Announcement> {
+        None
+    }
+
     /// Runs a job and reports its result. Returns whether it has passed, or why the journal has no result.
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>>;
 }
 
-/// A running job. It ends when this is dropped.
-struct Job(JoinHandle<Result<bool, String>>);
+/// A running job, and how long it is skipped if it has no result. It ends when this is dropped.
+struct Job(JoinHandle<Result<bool, String>>, Duration);
 
 impl Drop for Job {
     fn drop(&mut self) {
         self.0.abort();
+    }
+}
+
+fn skip_time(job: &Kind) -> Duration {
+    let judging = [DutyKind::Review, DutyKind::Seal, DutyKind::Choose];
+    match job {
+        Kind::Duty(duty) if judging.iter().all(|it| it.word() != duty.kind) => RETRY_PAUSE,
+        _ => SKIP_TIME,
     }
 }
 
@@ -50,7 +68,7 @@ pub struct Pull {
     slots: usize,
     instance: Digest,
     running: BTreeMap<Vec<u8>, Job>,
-    /// The jobs that have ended without a result, and when.
+    /// The jobs that have ended without a result, and until when they are skipped.
     skipped: BTreeMap<Vec<u8>, Monotonic>,
     /// The running jobs that needed no result, by the last answer.
     ended: BTreeSet<Vec<u8>>,
@@ -93,8 +111,9 @@ impl Pull {
         }
     }
 
-    /// Runs until it is dropped. Jobs go on while no leader answers.
+    /// Runs until it is dropped. Checks go on while no leader answers.
     pub async fn run(mut self) {
+        let mut answered_at = Monotonic::now();
         loop {
             self.collect_ended().await;
             let request = v1::WorkRequest {
@@ -102,9 +121,19 @@ impl Pull {
                 running: self.running.keys().cloned().collect(),
                 skipped: self.skipped.keys().take(SKIPPED_MAX).cloned().collect(),
                 has_room: self.running.len() < self.slots,
+                announcement: self.worker.announcement(),
             };
+            let has_duties = request.announcement.is_some() && !self.running.is_empty();
             match self.worker.nodes().await.work(request, CALL_DEADLINE).await {
-                Ok(answer) => self.take(answer),
+                Ok(answer) => {
+                    answered_at = Monotonic::now();
+                    self.take(answer);
+                }
+                Err(error) if has_duties && answered_at.elapsed() >= DISCONNECTED_MAX => {
+                    tracing::warn!(%error, "ended the running duty, because no leader answers");
+                    self.running.clear();
+                    self.cancelled.increment();
+                }
                 Err(error) => self.leader.unmet(error.to_string()),
             }
             self.running_count.set(self.running.len());
@@ -113,7 +142,7 @@ impl Pull {
     }
 
     async fn collect_ended(&mut self) {
-        self.skipped.retain(|_, since| since.elapsed() < SKIP_TIME);
+        self.skipped.retain(|_, until| Monotonic::now() < *until);
         let ended: Vec<_> = self
             .running
             .extract_if(.., |_, job| job.0.is_finished())
@@ -128,7 +157,7 @@ impl Pull {
                 Err(reason) => {
                     tracing::warn!(reason, "left a job to other runners");
                     self.unreported.increment();
-                    self.skipped.insert(id, Monotonic::now());
+                    self.skipped.insert(id, Monotonic::now().plus(job.1));
                 }
             }
         }
@@ -156,9 +185,14 @@ impl Pull {
             kind: Some(kind),
         }) = answer.job.filter(|_| self.running.len() < self.slots)
         {
-            let worker = Arc::clone(&self.worker);
-            self.running
-                .insert(id, Job(world::spawn(async move { worker.run(kind).await })));
+            let (worker, skip_time) = (Arc::clone(&self.worker), skip_time(&kind));
+            self.running.insert(
+                id,
+                Job(
+                    world::spawn(async move { worker.run(kind).await }),
+                    skip_time,
+                ),
+            );
         }
     }
 }

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use redlatch_client::Client;
 use redlatch_client::client::random;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::flaw::{Addresses, Flaw};
 use redlatch_link::transport::Credentials;
 use redlatch_link::{Role, keys, setup};
+use redlatch_runner::agent::{Agent, Provider, ProviderSetup};
 use redlatch_runner::config::RunnerConfig;
-use redlatch_runner::pull::Pull;
+use redlatch_runner::pull::{Pull, Worker};
 use redlatch_runner::sandbox::{Bubblewrap, Isolation};
 use redlatch_runner::worker::ClientWorker;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
@@ -26,11 +28,13 @@ pub(super) struct Files {
     genesis: GenesisV1,
     credentials: Credentials,
     isolation: Isolation,
+    provider: Option<ProviderSetup>,
 }
 
 pub(super) struct Process {
     pull: Pull,
-    worker: Arc<ClientWorker>,
+    /// What the process does between its jobs.
+    upkeep: BoxFuture<'static, ()>,
     _data: DataFolder,
 }
 
@@ -44,7 +48,8 @@ fn of_client(failure: redlatch_client::Failure) -> Failure {
 
 impl Service for Runner {
     const NAME: &'static str = "redlatch-runner";
-    const ABOUT: &'static str = "The runner of a redlatch organism: runs checks in a sandbox";
+    const ABOUT: &'static str =
+        "The runner of a redlatch organism: runs checks, workers and reviewers in a sandbox";
     const EXAMPLE_SETTING: &'static str = "slots=4";
 
     type Config = RunnerConfig;
@@ -76,16 +81,24 @@ impl Service for Runner {
         let genesis = setup::read_genesis(&config.genesis)?.record().clone();
         let credentials = Credentials::load(&config.tls)?;
         let identity = credentials.identity();
-        if identity.role != Role::Runner {
+        let provider = ProviderSetup::of(config).map_err(of_client)?;
+        let (role, name) = match provider {
+            Some(_) => (Role::Client, "an agent"),
+            None => (Role::Runner, "a runner"),
+        };
+        if identity.role != role {
             return usage(format!(
-                "the certificate is that of {}, and not of a runner",
+                "the certificate is that of {}, and not of {name}",
                 identity.short()
             ));
         }
         keys::load_key(&config.signing_key)?;
         let hidden = [&config.signing_key, &config.tls.key, &config.data];
         let isolation = Isolation::find(&config.sandbox, &hidden.map(|it| it.as_path()))?;
-        if let (Isolation::None(reason), OrganismKind::Production) = (&isolation, genesis.kind) {
+        // Without isolation, a coding agent could read every key of a development organism, and send it away.
+        let is_required = genesis.kind == OrganismKind::Production
+            || provider.as_ref().is_some_and(ProviderSetup::needs_network);
+        if let (Isolation::None(reason), true) = (&isolation, is_required) {
             return Err(Failure::new(
                 ExitCode::Usage,
                 format!("checks cannot be isolated: {reason}"),
@@ -96,6 +109,7 @@ impl Service for Runner {
             genesis,
             credentials,
             isolation,
+            provider,
         })
     }
 
@@ -132,16 +146,39 @@ impl Service for Runner {
                 .condition("isolation", "")
                 .noted(warning);
         }
-        let sandbox = Bubblewrap::new(config.sandbox.clone(), files.isolation, &config.data)?;
-        let slots = config.slots;
+        let mut sandbox = config.sandbox.clone();
+        sandbox.network |= files
+            .provider
+            .as_ref()
+            .is_some_and(ProviderSetup::needs_network);
+        let sandbox = Bubblewrap::new(sandbox, files.isolation, &config.data)?;
+        // The duties of a run follow each other.
+        let slots = files.provider.as_ref().map_or(config.slots, |_| 1);
         let client = Client::of_files(config.client(), files.genesis, files.credentials)
             .map_err(of_client)?;
-        let worker = Arc::new(ClientWorker::new(client, sandbox, config));
-        let pull = Pull::new(Arc::clone(&worker) as _, slots, random(), &diagnostics);
+        let (worker, upkeep): (Arc<dyn Worker>, BoxFuture<'_, ()>) = match files.provider {
+            Some(setup) => {
+                let readiness = diagnostics.readiness.condition("provider", "not tried yet");
+                let provider = Arc::new(Provider::start(setup, sandbox, readiness).await);
+                let agent = Agent::new(client, Arc::clone(&provider), &config.data)?;
+                (
+                    Arc::new(agent),
+                    Box::pin(async move { provider.watch_readiness().await }),
+                )
+            }
+            None => {
+                let worker = Arc::new(ClientWorker::new(client, sandbox, config));
+                (
+                    worker.clone(),
+                    Box::pin(async move { worker.fill_caches().await }),
+                )
+            }
+        };
+        let pull = Pull::new(worker, slots, random(), &diagnostics);
         tracing::info!(slots, "running");
         Ok(Process {
             pull,
-            worker,
+            upkeep,
             _data: data,
         })
     }
@@ -152,7 +189,7 @@ impl Service for Runner {
             biased;
             () = stop => {}
             () = process.pull.run() => {}
-            () = process.worker.fill_caches() => {}
+            () = process.upkeep => {}
         }
         Ok(())
     }

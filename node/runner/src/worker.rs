@@ -138,14 +138,17 @@ async fn within<T>(
     })
 }
 
+/// The nodes of the newest known roster.
+pub(crate) async fn current_nodes(client: &Client) -> Nodes {
+    client
+        .for_call()
+        .await
+        .map_or_else(|_| client.nodes.clone(), |it| it.nodes)
+}
+
 impl Worker for ClientWorker {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
-        Box::pin(async {
-            self.client
-                .for_call()
-                .await
-                .map_or_else(|_| self.client.nodes.clone(), |it| it.nodes)
-        })
+        Box::pin(current_nodes(&self.client))
     }
 
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
@@ -160,6 +163,9 @@ impl Worker for ClientWorker {
             let result = match job {
                 Kind::Check(key) => self.check(key).await,
                 Kind::Mission(number) => self.mission(MissionNumber(number)).await,
+                Kind::Duty(_) => {
+                    return Err("a runner of checks is no worker or reviewer".to_owned());
+                }
             };
             result.map_err(|failure| failure.to_string())
         })

@@ -1,5 +1,6 @@
 //! The leader's answers about named checks: the jobs and results of a commit, and the next job of a runner.
 
+use prost::Message;
 use redlatch_journal::checks::CheckJob;
 use redlatch_journal::{Authority, IndexKey};
 use redlatch_link::world::Monotonic;
@@ -8,7 +9,8 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_raft::engine::{Engine, StorageFault};
 use redlatch_types::event::Event;
-use redlatch_types::records::GateReceiptV1;
+use redlatch_types::limits::RUN_LIVE_LOG_BYTES_MAX;
+use redlatch_types::records::{ActorKind, GateReceiptV1};
 use redlatch_types::{Canonical, Digest, Envelope, SubjectId};
 use tonic::Status;
 
@@ -20,6 +22,8 @@ use crate::dispatch::{Dispatch, open_jobs, try_id};
 const RESULTS_MAX: usize = 128;
 /// Most jobs that a runner names in one call.
 const NAMED_JOBS_MAX: usize = 1_024;
+/// Most bytes of what a worker or reviewer announces, with its log.
+const ANNOUNCEMENT_BYTES_MAX: usize = 2 * RUN_LIVE_LOG_BYTES_MAX;
 
 /// The result of one try.
 pub(super) struct Reported {
@@ -135,23 +139,58 @@ pub(super) fn work<E: Engine>(
             "name at most {NAMED_JOBS_MAX} jobs, each by 32 bytes"
         )));
     }
-    let found = context.raft.read(|state| {
-        let runner = state
-            .authority
+    if request
+        .announcement
+        .as_ref()
+        .is_some_and(|it| it.encoded_len() > ANNOUNCEMENT_BYTES_MAX)
+    {
+        return Err(NoAnswer::Invalid.status(format!(
+            "an announcement has at most {ANNOUNCEMENT_BYTES_MAX} bytes"
+        )));
+    }
+    let answer = context.raft.read(|state| {
+        let (authority, now) = (&state.authority, Monotonic::now());
+        let subject = authority
             .governance
             .as_ref()?
             .enrolled(&caller.name.parse().ok()?)?;
-        Some((
-            runner.subject_id.clone(),
-            open_jobs(&state.authority, runner),
-        ))
+        let (name, mut dispatch) = (&subject.subject_id, context.dispatch());
+        let open = match (caller.role, subject.actor_kind, &request.announcement) {
+            (Role::Runner, _, None) => open_jobs(authority, subject),
+            (Role::Client, ActorKind::Agent, Some(_)) => dispatch.open_duties(authority, name, now),
+            _ => return None,
+        };
+        Some(dispatch.answer(name, instance, request, &open, now))
     });
-    let Some((name, open)) = found.filter(|_| caller.role == Role::Runner) else {
-        return Err(NoAnswer::Denied.status(format!("{} is not an enrolled runner", caller.name)));
-    };
-    Ok(context
-        .dispatch()
-        .answer(&name, instance, request, &open, Monotonic::now()))
+    answer.ok_or_else(|| {
+        NoAnswer::Denied.status(format!("{} is not an enrolled runner", caller.name))
+    })
+}
+
+/// The workers and reviewers. A log shows code, so only persons, operators and the repository's subjects get it.
+pub(super) fn crew<E: Engine>(
+    context: &NodeContext<E>,
+    caller: &PeerIdentity,
+) -> Result<v1::CrewResponse, Status> {
+    check_leads(context)?;
+    let readable = context.raft.read(|state| {
+        let authority = &state.authority;
+        let subject = authority
+            .governance
+            .as_ref()?
+            .enrolled(&caller.name.parse().ok()?)?;
+        let run = authority
+            .mission(authority.mission_in_slot()?)?
+            .work
+            .run
+            .as_ref()?;
+        let may_read = matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator)
+            || subject.scopes.contains(&run.terms.branch.repository);
+        (may_read && !caller.role.is_fixed()).then(|| run.clone())
+    });
+    Ok(v1::CrewResponse {
+        members: context.dispatch().crew(readable.as_ref()),
+    })
 }
 
 fn check_leads<E: Engine>(context: &NodeContext<E>) -> Result<(), Status> {

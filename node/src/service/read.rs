@@ -215,18 +215,20 @@ pub(super) async fn resource<E: Engine>(
 ) -> Result<v1::ResourceResponse, Status> {
     let id = digest("resource_id", &request.resource_id).map(ResourceId)?;
     read_point(context).await?;
-    let resource = context
-        .raft
-        .read(|state| state.authority.resources.get(&id).cloned());
-    Ok(
-        resource.map_or_else(v1::ResourceResponse::default, |resource| {
-            v1::ResourceResponse {
-                head: resource.head.map(|head| head.0),
-                store_version: resource.store_version,
-                reserved_by: resource.reserved_by.map(|id| id.0.0.to_vec()),
-            }
-        }),
-    )
+    let resource = context.raft.read(|state| {
+        let resource = state.authority.resources.get(&id)?;
+        Some(v1::ResourceResponse {
+            head: resource.head.clone().map(|head| head.0),
+            store_version: resource.store_version,
+            reserved_by: resource.reserved_by.map(|id| id.0.0.to_vec()),
+            block_receipts: state
+                .authority
+                .fresh_block_receipts(id)
+                .map(Canonical::to_canonical)
+                .collect(),
+        })
+    });
+    Ok(resource.unwrap_or_default())
 }
 
 /// The rollbacks that a subject must carry out.

@@ -15,10 +15,11 @@ use redlatch_types::{Canonical, Digest};
 use rustix::process::{Resource, geteuid, getrlimit};
 use tempfile::TempDir;
 
+use super::Program;
 use crate::config::SandboxConfig;
 
 /// What programs need of the system, where it exists. The rest of `/etc` stays hidden, because keys are there.
-const SYSTEM: [&str; 20] = [
+const SYSTEM: [&str; 23] = [
     "/usr",
     "/bin",
     "/sbin",
@@ -37,6 +38,9 @@ const SYSTEM: [&str; 20] = [
     "/etc/services",
     "/etc/mime.types",
     "/etc/ssl/certs",
+    "/etc/ca-certificates",
+    "/etc/pki/ca-trust",
+    "/etc/pki/tls/certs",
     "/etc/ssl/openssl.cnf",
     "/etc/fonts",
 ];
@@ -73,15 +77,15 @@ pub(super) fn visible(config: &SandboxConfig) -> Vec<PathBuf> {
 }
 
 impl Launch {
-    /// Prepares a command for a copy of `tree`. It begins with a copy of the cache `filled`, and fills `next`.
+    /// Prepares a command for a copy of its tree. It begins with a copy of the cache `filled`, and fills `next`.
     pub(super) fn new(
         config: &SandboxConfig,
         is_isolated: bool,
-        tree: &Path,
-        command: &str,
+        program: &Program,
         filled: Option<&Path>,
         next: Option<&Path>,
     ) -> io::Result<Launch> {
+        let (tree, output) = (program.tree.as_path(), program.output.as_deref());
         let parent = tree.parent().ok_or(io::ErrorKind::NotFound)?;
         let own = tempfile::tempdir_in(parent)?;
         let [high, low, ..] = random().0;
@@ -95,7 +99,8 @@ impl Launch {
             chown
                 .args(["-R", "-h", &format!("{user}:{user}")])
                 .args([tree, own.path()])
-                .args(next);
+                .args(next)
+                .args(output);
             chown
                 .status()?
                 .success()
@@ -109,21 +114,39 @@ impl Launch {
             is_isolated,
             own,
         };
-        let host =
-            [Some(tree), Some(launch.own.path()), filled, next].map(|it| it.map(Path::to_owned));
+        let host = [Some(tree), Some(launch.own.path()), filled, next, output]
+            .map(|it| it.map(Path::to_owned));
         let mut inside = host.clone();
         if is_isolated {
             for (path, name) in
                 inside
                     .iter_mut()
-                    .zip(["/source", "/check", "/cache", "/next-cache"])
+                    .zip(["/source", "/check", "/cache", "/next-cache", "/output"])
             {
                 *path = path.is_some().then(|| name.into());
             }
             launch.bubblewrap(config, &host)?;
         }
-        let [source, work, filled, next] = inside.map(Option::unwrap_or_default);
-        let script = self_checking(command, &work.join("pipes")).map_err(io::Error::other)?;
+        let [source, work, filled, next, output] = inside.map(Option::unwrap_or_default);
+        let script = match program.is_check {
+            true => {
+                self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?
+            }
+            false => program.command.clone(),
+        };
+        launch.set_variables(config, program, &work, &output);
+        launch.add(["/bin/sh", "-c", ENTER, "sh", &script]);
+        launch.add([source, work, filled, next]);
+        Ok(launch)
+    }
+
+    fn set_variables(
+        &mut self,
+        config: &SandboxConfig,
+        program: &Program,
+        work: &Path,
+        output: &Path,
+    ) {
         let home = work.join("home").display().to_string();
         let standard = [
             ("CI", "true"),
@@ -132,17 +155,18 @@ impl Launch {
             ("PATH", "/usr/local/bin:/usr/bin:/bin"),
             ("TMPDIR", "/tmp"),
         ];
-        launch
-            .variables
+        self.variables
             .extend(standard.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let configured = config
             .environment
             .iter()
             .map(|(name, value)| (name.clone(), value.replace("$HOME", &home)));
-        launch.variables.extend(configured);
-        launch.add(["/bin/sh", "-c", ENTER, "sh", &script]);
-        launch.add([source, work, filled, next]);
-        Ok(launch)
+        self.variables.extend(configured);
+        self.variables.extend(program.variables.clone());
+        if program.output.is_some() {
+            self.variables
+                .insert("REDLATCH_OUTPUT".to_owned(), output.display().to_string());
+        }
     }
 
     /// Digest of the variables.
@@ -157,7 +181,7 @@ impl Launch {
     fn bubblewrap(
         &mut self,
         config: &SandboxConfig,
-        host: &[Option<PathBuf>; 4],
+        host: &[Option<PathBuf>; 5],
     ) -> io::Result<()> {
         self.add([program("bwrap")?]);
         self.add([
@@ -213,11 +237,11 @@ impl Launch {
         Ok(())
     }
 
-    /// `host` has the checkout, the own folder, and the caches to read and to fill.
+    /// `host` has the checkout, the own folder, the caches to read and to fill, and the file for the output.
     fn mounts(
         &mut self,
         config: &SandboxConfig,
-        [tree, _, filled, next]: &[Option<PathBuf>; 4],
+        [tree, _, filled, next, output]: &[Option<PathBuf>; 5],
     ) -> io::Result<()> {
         self.add(["--proc", "/proc", "--dev", "/dev"]);
         let size = config.disk_bytes_max.to_string();
@@ -260,6 +284,7 @@ impl Launch {
             ("--ro-bind", tree, "/source"),
             ("--ro-bind", filled, "/cache"),
             ("--bind", next, "/next-cache"),
+            ("--bind", output, "/output"),
         ];
         for (option, host, inside) in mounts {
             self.add(

@@ -1,8 +1,11 @@
 //! Keeps the beginning and the end of a command's output, within the size that a gate accepts.
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use redlatch_client::secret::Masker;
 use redlatch_gate::push::LOG_BYTES_MAX;
+use redlatch_types::limits::RUN_LIVE_LOG_BYTES_MAX;
 
 /// Bytes that are kept from the beginning.
 const HEAD_BYTES: usize = 256 * 1024;
@@ -10,16 +13,50 @@ const HEAD_BYTES: usize = 256 * 1024;
 const TAIL_BYTES: usize = 767 * 1024;
 const _: () = assert!(((HEAD_BYTES + TAIL_BYTES) as u64) < LOG_BYTES_MAX);
 
+/// The end of the output, for readers in other threads.
+#[derive(Default)]
+pub(crate) struct LiveLog(Mutex<(u64, Vec<u8>)>);
+
+impl LiveLog {
+    /// How many bytes are left out, and the bytes after them.
+    pub(crate) fn end(&self) -> (u64, Vec<u8>) {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    pub(crate) fn add(&self, bytes: &[u8]) {
+        let (offset, end) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        end.extend(bytes);
+        *offset += end
+            .drain(..end.len().saturating_sub(RUN_LIVE_LOG_BYTES_MAX))
+            .len() as u64;
+    }
+}
+
 /// The output so far.
 #[derive(Default)]
 pub(super) struct Log {
     head: Vec<u8>,
     tail: VecDeque<u8>,
     written: u64,
+    masker: Masker,
+    live: Arc<LiveLog>,
 }
 
 impl Log {
-    pub(super) fn add(&mut self, bytes: &[u8]) {
+    pub(super) fn new(masker: Masker, live: Arc<LiveLog>) -> Log {
+        Log {
+            masker,
+            live,
+            ..Log::default()
+        }
+    }
+
+    pub(super) fn add(&mut self, bytes: &[u8], is_last: bool) {
+        let bytes = self.masker.push(bytes, is_last);
+        self.live.add(&bytes);
         let (head, tail) = bytes.split_at(bytes.len().min(HEAD_BYTES - self.head.len()));
         self.head.extend(head);
         self.tail.extend(tail);
@@ -34,7 +71,8 @@ impl Log {
     }
 
     /// The log. It says where it is cut, and why the command was stopped.
-    pub(super) fn finish(self, stop: Option<&String>) -> Vec<u8> {
+    pub(super) fn finish(mut self, stop: Option<&String>) -> Vec<u8> {
+        self.add(&[], true);
         let left_out = self.written - (self.head.len() + self.tail.len()) as u64;
         let mut log = self.head;
         if left_out > 0 {

@@ -27,16 +27,55 @@ use std::{fs, io};
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
 use redlatch_client::attest::{Cache, Sandbox, Task, TaskEnd};
+use redlatch_client::secret::Masker;
 use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::file::FileError;
 use redlatch_types::Digest;
 use tempfile::TempDir;
 
 use crate::config::SandboxConfig;
 use cgroup::Cgroups;
 use launch::Launch;
+pub(crate) use log::LiveLog;
 
 /// How long the trial of the sandbox may take.
 const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// A check, or the program of a worker or reviewer.
+pub(crate) struct Program {
+    /// The checkout. The command gets a copy.
+    pub(crate) tree: PathBuf,
+    pub(crate) command: String,
+    /// Whether it fails if a command inside a pipe fails.
+    pub(crate) is_check: bool,
+    pub(crate) cache: Cache,
+    pub(crate) time_limit: Duration,
+    /// How long it may print nothing.
+    pub(crate) idle_limit: Duration,
+    /// In addition to those of the sandbox.
+    pub(crate) variables: BTreeMap<String, String>,
+    /// The one file of the host that it can write, as `$REDLATCH_OUTPUT`.
+    pub(crate) output: Option<PathBuf>,
+    pub(crate) masker: Masker,
+    pub(crate) live: Arc<LiveLog>,
+}
+
+impl Program {
+    pub(crate) fn new(tree: &Path, command: &str, time_limit: Duration) -> Program {
+        Program {
+            tree: tree.to_owned(),
+            command: command.to_owned(),
+            is_check: false,
+            cache: Cache::None,
+            time_limit,
+            idle_limit: Duration::MAX,
+            variables: BTreeMap::new(),
+            output: None,
+            masker: Masker::default(),
+            live: Arc::default(),
+        }
+    }
+}
 
 /// How commands are kept from the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,14 +115,9 @@ impl Isolation {
             let folder = tempfile::tempdir()?;
             let tree = folder.path().join("tree");
             fs::create_dir(&tree)?;
-            let launch = Launch::new(config, true, &tree, "true", None, None)?;
-            watch::run(
-                launch,
-                config,
-                None,
-                TRIAL_TIME_LIMIT,
-                &AtomicBool::new(false),
-            )
+            let program = Program::new(&tree, "true", TRIAL_TIME_LIMIT);
+            let launch = Launch::new(config, true, &program, None, None)?;
+            watch::run(launch, config, None, &program, &AtomicBool::new(false))
         };
         Ok(match trial() {
             Ok(end) if end.status.as_ref().is_ok_and(|it| it.success()) => Isolation::Namespaces,
@@ -164,19 +198,54 @@ impl Bubblewrap {
             caches: Mutex::default(),
         })))
     }
+
+    /// Runs a program to its end. Dropping the future ends all its processes.
+    pub(crate) async fn run_program(
+        &self,
+        program: Program,
+    ) -> Result<TaskEnd, redlatch_client::Failure> {
+        let (shared, is_cancelled) = (Arc::clone(&self.0), Arc::new(AtomicBool::new(false)));
+        let (sender, ended) = oneshot::channel();
+        let cancel = Arc::clone(&is_cancelled);
+        let thread = thread::spawn(move || drop(sender.send(shared.run(&program, &is_cancelled))));
+        let _supervisor = Supervisor(cancel, Some(thread));
+        let end = ended.await.map_err(io::Error::other).flatten();
+        end.map_err(|error| {
+            Failure::new(
+                ExitCode::Error,
+                format!("the sandbox does not work: {error}"),
+            )
+            .into()
+        })
+    }
+
+    /// A checkout of this process or of an earlier one whose name begins with `prefix`.
+    pub(crate) fn leftover(&self, prefix: &str) -> Result<Option<PathBuf>, FileError> {
+        let list = |folder: &Path| {
+            let paths = fs::read_dir(folder)
+                .and_then(|it| it.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
+            paths.map_err(FileError::io("read", folder))
+        };
+        let folders = match self.folder().parent().filter(|_| self.0.is_isolated) {
+            Some(work) => list(work)?,
+            None => vec![self.folder().to_owned()],
+        };
+        let checkouts = folders
+            .iter()
+            .map(|it| list(it))
+            .collect::<Result<Vec<_>, _>>()?;
+        let has_prefix = |it: &PathBuf| {
+            it.file_name()
+                .is_some_and(|it| it.to_string_lossy().starts_with(prefix))
+        };
+        Ok(checkouts.into_iter().flatten().find(has_prefix))
+    }
 }
 
 impl Shared {
-    fn run(
-        &self,
-        tree: &Path,
-        command: &str,
-        time_limit: Duration,
-        cache: Cache,
-        is_cancelled: &AtomicBool,
-    ) -> io::Result<TaskEnd> {
+    fn run(&self, program: &Program, is_cancelled: &AtomicBool) -> io::Result<TaskEnd> {
         let caches = || self.caches.lock().unwrap_or_else(PoisonError::into_inner);
-        let (filled, next) = match cache {
+        let (filled, next) = match program.cache {
             Cache::None => (None, None),
             Cache::Copy(key) => (caches().get(&key).cloned(), None),
             Cache::Fill(key) => (
@@ -188,19 +257,13 @@ impl Shared {
             filled.as_deref().map(TempDir::path),
             next.as_ref().map(|(_, it)| it.path()),
         );
-        let launch = Launch::new(&self.config, self.is_isolated, tree, command, read, write)?;
+        let launch = Launch::new(&self.config, self.is_isolated, program, read, write)?;
         let cgroup = self
             .cgroups
             .as_ref()
             .map(|it| it.create(&self.config))
             .transpose()?;
-        let end = watch::run(
-            launch,
-            &self.config,
-            cgroup.as_ref(),
-            time_limit,
-            is_cancelled,
-        )?;
+        let end = watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
         if let Some((key, next)) = next.filter(|_| end.status.as_ref().is_ok_and(|it| it.success()))
         {
             caches().insert(key, Arc::new(next));
@@ -234,24 +297,10 @@ impl Sandbox for Bubblewrap {
         &'a self,
         task: Task<'a>,
     ) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
-        let (shared, is_cancelled) = (Arc::clone(&self.0), Arc::new(AtomicBool::new(false)));
-        let (tree, command): (PathBuf, _) = (task.tree.to_owned(), task.command.to_owned());
-        let (time_limit, cache) = (task.time_limit, task.cache);
-        Box::pin(async move {
-            let (sender, ended) = oneshot::channel();
-            let cancel = Arc::clone(&is_cancelled);
-            let thread = thread::spawn(move || {
-                drop(sender.send(shared.run(&tree, &command, time_limit, cache, &is_cancelled)))
-            });
-            let _supervisor = Supervisor(cancel, Some(thread));
-            let end = ended.await.map_err(io::Error::other).flatten();
-            end.map_err(|error| {
-                Failure::new(
-                    ExitCode::Error,
-                    format!("the sandbox does not work: {error}"),
-                )
-                .into()
-            })
-        })
+        Box::pin(self.run_program(Program {
+            is_check: true,
+            cache: task.cache,
+            ..Program::new(task.tree, task.command, task.time_limit)
+        }))
     }
 }

@@ -205,3 +205,27 @@ npm test"#;
         assert!(status == Ok(0) && log.contains(says), "{status:?}: {log}");
     }
 }
+
+#[test]
+fn a_silent_program_is_stopped_and_its_checkout_is_found_until_it_is_removed() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let folder = TempDir::with_prefix_in("run", sandbox.folder()).expect("a folder");
+    let tree = folder.path().join("tree");
+    fs::create_dir(&tree).expect("created");
+    let program = Program {
+        idle_limit: Duration::from_secs(1),
+        ..Program::new(&tree, "sleep 600", Duration::from_secs(100))
+    };
+    let end =
+        futures::executor::block_on(sandbox.run_program(program)).expect("the sandbox must work");
+    assert_eq!(
+        end.status,
+        Err("stopped after 1 s without output".to_owned())
+    );
+    assert_eq!(
+        sandbox.leftover("run").expect("readable").as_deref(),
+        Some(folder.path())
+    );
+    drop(folder);
+    assert_eq!(sandbox.leftover("run").expect("readable"), None);
+}

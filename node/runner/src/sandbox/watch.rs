@@ -14,6 +14,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use super::Program;
 use super::cgroup::Cgroup;
 use super::launch::Launch;
 use super::log::Log;
@@ -36,12 +37,13 @@ pub(super) fn run(
     launch: Launch,
     config: &SandboxConfig,
     cgroup: Option<&Cgroup>,
-    time_limit: Duration,
+    program: &Program,
     is_cancelled: &AtomicBool,
 ) -> io::Result<TaskEnd> {
     let (mut output, mut process) = start(&launch, cgroup)?;
-    let (started, mut log) = (Monotonic::now(), Log::default());
-    let mut measured_at = started;
+    let mut log = Log::new(program.masker.clone(), program.live.clone());
+    let (started, time_limit) = (Monotonic::now(), program.time_limit);
+    let (mut measured_at, mut written_at) = (started, started);
     let too_much_memory = || {
         format!(
             "stopped: the processes need more than {} bytes of memory",
@@ -49,9 +51,12 @@ pub(super) fn run(
         )
     };
     let status = loop {
+        let written = log.written();
         if !read(&mut output, &mut log)? {
             // The pipe is closed, so nothing else makes this loop wait.
             std::thread::park_timeout(Duration::from_millis(2));
+        } else if log.written() > written {
+            written_at = Monotonic::now();
         }
         if let Some(status) = process.0.try_wait()? {
             break Ok(status);
@@ -62,6 +67,9 @@ pub(super) fn run(
                 "stopped at the time limit of {} s",
                 time_limit.as_secs()
             ));
+        } else if written_at.elapsed() >= program.idle_limit {
+            let seconds = program.idle_limit.as_secs();
+            break Err(format!("stopped after {seconds} s without output"));
         } else if log.written() > config.output_bytes_max {
             break Err(format!(
                 "stopped: the output has more than {} bytes",
@@ -137,7 +145,7 @@ fn read(output: &mut PipeReader, log: &mut Log) -> io::Result<bool> {
     }
     let mut bytes = [0; 64 * 1024];
     let count = output.read(&mut bytes)?;
-    log.add(&bytes[..count]);
+    log.add(&bytes[..count], false);
     Ok(count > 0)
 }
 

@@ -37,4 +37,13 @@ impl Nodes {
         let ask = async |client: &mut Client, it| client.work(it).await;
         Ok(self.ask(request, time_left, ask).await?.1)
     }
+
+    /// Returns the workers and reviewers that ask the leader for work, unproven.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn crew(&self, time_left: Duration) -> Result<v1::CrewResponse, CallError> {
+        let ask = async |client: &mut Client, it| client.crew(it).await;
+        Ok(self.ask(v1::CrewRequest {}, time_left, ask).await?.1)
+    }
 }

@@ -246,6 +246,7 @@ impl Authority for Node {
             head: resource.head.clone().map(|it| it.0),
             store_version: resource.store_version,
             reserved_by: resource.reserved_by.map(|it| it.0.0.to_vec()),
+            block_receipts: Vec::new(),
         });
         Ok(Response::new(resource.unwrap_or_default()))
     }
@@ -311,6 +312,10 @@ impl Authority for Node {
     }
 
     async fn work(&self, _: Request<v1::WorkRequest>) -> Answer<v1::WorkResponse> {
+        Ok(Response::new(Default::default()))
+    }
+
+    async fn crew(&self, _: Request<v1::CrewRequest>) -> Answer<v1::CrewResponse> {
         Ok(Response::new(Default::default()))
     }
 

@@ -1,0 +1,112 @@
+//! Finds credentials in the output of a program. Pure.
+
+use std::collections::BTreeSet;
+
+use base64::Engine as _;
+use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
+use zeroize::Zeroizing;
+
+/// What is shown in place of a credential.
+pub const MASK: &[u8] = b"[masked]";
+/// A shorter part of a credential is not masked by itself.
+const PART_BYTES_MIN: usize = 8;
+
+/// Each credential, in each form that is masked.
+pub fn forms<'a>(secrets: impl Iterator<Item = &'a str>) -> Vec<Zeroizing<Vec<u8>>> {
+    let forms: BTreeSet<String> = secrets
+        .flat_map(forms_of)
+        .filter(|it| it.len() >= PART_BYTES_MIN)
+        .collect();
+    forms
+        .into_iter()
+        .map(|it| Zeroizing::new(it.into_bytes()))
+        .collect()
+}
+
+/// A credential as it is, each of its lines, and its usual encodings.
+fn forms_of(secret: &str) -> Vec<String> {
+    let json = serde_json::Value::from(secret).to_string();
+    let in_url = |it: u8| match it.is_ascii_alphanumeric() || b"-._~".contains(&it) {
+        true => char::from(it).to_string(),
+        false => format!("%{it:02X}"),
+    };
+    let mut forms = vec![
+        secret.to_owned(),
+        json[1..json.len() - 1].to_owned(),
+        secret.bytes().map(in_url).collect(),
+        hex::encode(secret),
+    ];
+    forms.extend(secret.lines().map(|it| it.trim().to_owned()));
+    // In a longer text, such as `user:password`, the credential can begin at any of three offsets.
+    for rest in (0..3).filter_map(|it| secret.as_bytes().get(it..)) {
+        let whole_groups = &rest[..rest.len() / 3 * 3];
+        forms.extend(
+            [BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD].map(|it| it.encode(whole_groups)),
+        );
+    }
+    forms
+}
+
+/// Masks an output that is shown while it arrives.
+#[derive(Clone, Default)]
+pub struct Masker {
+    forms: Vec<Zeroizing<Vec<u8>>>,
+    /// The last bytes, if a credential begins like them.
+    pending: Vec<u8>,
+}
+
+impl Masker {
+    /// A masker for these credentials.
+    pub fn new<'a>(secrets: impl Iterator<Item = &'a str>) -> Masker {
+        Masker {
+            forms: forms(secrets),
+            pending: Vec::new(),
+        }
+    }
+
+    /// Takes the next bytes, and returns those that can be shown now.
+    pub fn push(&mut self, bytes: &[u8], is_last: bool) -> Vec<u8> {
+        if self.forms.is_empty() {
+            return bytes.to_vec();
+        }
+        let all = [&self.pending[..], bytes].concat();
+        let (mut rest, mut shown) = (&all[..], Vec::new());
+        while let Some(byte) = rest.first() {
+            let forms = self.forms.iter().filter(|it| it[0] == *byte);
+            if !is_last && forms.clone().any(|it| it.starts_with(rest)) {
+                break;
+            }
+            let found = forms
+                .filter(|it| rest.starts_with(it))
+                .map(|it| it.len())
+                .max();
+            shown.extend(found.map_or(&rest[..1], |_| MASK));
+            rest = &rest[found.unwrap_or(1)..];
+        }
+        self.pending = rest.to_vec();
+        shown
+    }
+
+    /// Masks a complete text.
+    pub fn masked(&self, bytes: &[u8]) -> Vec<u8> {
+        self.clone().push(bytes, true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn masks_a_credential_wherever_the_output_is_split() {
+        let text = b"key sk-0123456789, not sk-0";
+        for at in 0..text.len() {
+            let mut masker = Masker::new(["sk-0123456789"].into_iter());
+            let shown = [
+                masker.push(&text[..at], false),
+                masker.push(&text[at..], true),
+            ];
+            assert_eq!(shown.concat(), b"key [masked], not sk-0");
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! The roles *worker* and *reviewer*: the duties of an agent whose program runs in the sandbox.
+//!
+//! - `execute` makes the commit of a run, and shows afterwards that nothing of the run remains.
+//! - `judge` reviews a commit, and answers in a panel.
+//! - `prompt` is what a program reads, and `reply` what it writes.
+//! - `provider` starts the program.
+//!
+//! Only the inbox must survive a restart. It has a file for each acknowledged run and for each sealed answer.
+
+mod execute;
+mod judge;
+mod prompt;
+mod provider;
+mod reply;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use redlatch_client::duty::Assignment;
+use redlatch_client::{Client, ExitCode, Failure};
+use redlatch_link::file::FileError;
+use redlatch_link::nodes::Nodes;
+use redlatch_proto::v1;
+use redlatch_proto::v1::job::Kind;
+use redlatch_types::records::{DutyKind, RunActV1};
+use redlatch_types::{Digest, MissionNumber};
+
+pub use provider::{Provider, ProviderSetup};
+
+use crate::pull::Worker;
+use crate::worker::current_nodes;
+
+/// A worker or reviewer.
+pub struct Agent {
+    client: Client,
+    provider: Arc<Provider>,
+    inbox: PathBuf,
+}
+
+fn failure(text: impl Into<String>) -> Failure {
+    Failure::new(ExitCode::Error, text)
+}
+
+impl Agent {
+    /// An agent with its inbox in the folder `data`.
+    ///
+    /// # Errors
+    /// [`FileError`] if the inbox cannot be made.
+    pub fn new(client: Client, provider: Arc<Provider>, data: &Path) -> Result<Agent, FileError> {
+        let inbox = data.join("inbox");
+        std::fs::create_dir_all(&inbox).map_err(FileError::io("create", &inbox))?;
+        redlatch_link::file::sync_folder(&inbox)?;
+        Ok(Agent {
+            client,
+            provider,
+            inbox,
+        })
+    }
+
+    fn entry(&self, assignment: &Assignment) -> PathBuf {
+        self.inbox.join(assignment.id.to_string())
+    }
+
+    /// Sends the last report about a run or panel, and removes its file from the inbox.
+    async fn finish(&self, assignment: &Assignment, act: RunActV1) -> Result<(), Failure> {
+        assignment.report(act).await?;
+        let entry = self.entry(assignment);
+        Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
+    }
+
+    async fn serve(&self, duty: v1::Duty) -> Result<(), Failure> {
+        let (Ok(kind), Ok(id)) = (
+            duty.kind.parse::<DutyKind>(),
+            duty.id.try_into().map(Digest),
+        ) else {
+            return Err(
+                failure("cannot read a duty").hint("install the version that the nodes run")
+            );
+        };
+        let mission = MissionNumber(duty.mission);
+        tracing::info!(mission = %mission.id(), %kind, %id, "began a duty");
+        self.client.refresh_rosters().await?;
+        let (assignment, folder) = (
+            &self.client.assignment(mission, id).await?,
+            self.provider.folder(),
+        );
+        let served: BoxFuture<'_, _> = match kind {
+            DutyKind::Execute => Box::pin(self.execute(assignment)),
+            DutyKind::Clean => Box::pin(self.clean(assignment)),
+            DutyKind::Check => Box::pin(assignment.request_checks(folder)),
+            DutyKind::Review => Box::pin(self.review(assignment)),
+            DutyKind::Land => Box::pin(assignment.land(folder)),
+            DutyKind::Seal => Box::pin(self.seal(assignment)),
+            DutyKind::Reveal => Box::pin(self.reveal(assignment)),
+            DutyKind::Choose => Box::pin(self.choose(assignment)),
+            DutyKind::Claim => Box::pin(assignment.claim()),
+            DutyKind::Complete => Box::pin(assignment.complete()),
+            DutyKind::TakeOver => Box::pin(
+                assignment.report(RunActV1::TakeOver(assignment.facts.state.agent.clone())),
+            ),
+        };
+        served.await
+    }
+}
+
+impl Worker for Agent {
+    fn nodes(&self) -> BoxFuture<'_, Nodes> {
+        Box::pin(current_nodes(&self.client))
+    }
+
+    fn announcement(&self) -> Option<v1::Announcement> {
+        Some(self.provider.announcement())
+    }
+
+    fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
+        Box::pin(async move {
+            let Kind::Duty(duty) = job else {
+                return Err("a worker or reviewer runs no checks".to_owned());
+            };
+            self.serve(duty)
+                .await
+                .map(|()| true)
+                .map_err(|failure| failure.to_string())
+        })
+    }
+}

@@ -1,0 +1,139 @@
+//! Duties that only read: the review of a commit, and the answers in a panel. What the program changes is thrown away.
+
+use redlatch_client::client::random;
+use redlatch_client::duty::Assignment;
+use redlatch_client::{ExitCode, Failure, escape};
+use redlatch_link::file::{self, Access};
+use redlatch_types::records::{LongText, ReviewV1, ReviewVerdict, RunActV1, RunChange};
+use redlatch_types::{Canonical, Digest};
+
+use super::prompt::{Prompt, Role};
+use super::{Agent, failure};
+
+/// The verdict about a commit that an honest worker does not deliver.
+fn rejection(reason: &str) -> ReviewV1 {
+    ReviewV1 {
+        verdict: ReviewVerdict::Reject,
+        summary: LongText::lossy(&reason.chars().take(2_000).collect::<String>()),
+        findings: Vec::new(),
+    }
+}
+
+impl Agent {
+    /// The program works in the base. So a change cannot bring settings or hooks for its own reviewer.
+    pub(super) async fn review(&self, assignment: &Assignment) -> Result<(), Failure> {
+        let contract = assignment.contract().await?;
+        let terms = contract
+            .terms
+            .work_optional
+            .as_deref()
+            .filter(|it| it.reviewers.contains(assignment.subject()));
+        let terms = terms.ok_or_else(|| failure("the contract does not name this reviewer"))?;
+        self.provider.admit_review(terms)?;
+        let packet = assignment.packet(&contract).await?;
+        let commit = assignment.proven_change(|change| match change {
+            RunChange::Delivered(commit) => Some(commit.clone()),
+            _ => None,
+        });
+        let commit = commit.await?;
+        let checkout = assignment.check_out(self.provider.folder(), &contract, &packet.base)?;
+        checkout.add(&commit)?;
+        let review = match checkout.change(&commit).await {
+            Err(failure) if failure.code == ExitCode::Usage => rejection(&failure.text),
+            Err(failure) => return Err(failure),
+            Ok(change) => {
+                let forbidden = terms.first_forbidden(change.paths.iter().map(String::as_str));
+                let prompt = Prompt {
+                    commit: hex::encode(&commit.0),
+                    diff: &change.diff,
+                    ..Prompt::new(Role::Reviewer, &packet, &packet.base)
+                };
+                match forbidden {
+                    Some(path) => rejection(&format!(
+                        "{} is outside the permitted paths",
+                        escape::value(path)
+                    )),
+                    None => {
+                        self.provider
+                            .ask(
+                                assignment.id,
+                                checkout.tree(),
+                                &prompt,
+                                terms.time_limit_seconds,
+                            )
+                            .await?
+                    }
+                }
+            }
+        };
+        drop(checkout);
+        assignment
+            .report(RunActV1::Review(commit, packet.digest, review))
+            .await
+    }
+
+    /// Stores the answer before its seal is sent, so that a restart can still show it.
+    pub(super) async fn seal(&self, assignment: &Assignment) -> Result<(), Failure> {
+        let entry = self.entry(assignment);
+        if !entry.exists() {
+            let answer = self.answer(assignment, Role::Member).await?;
+            file::create_file(&entry, &(answer, random()).to_canonical(), Access::Private)?;
+        }
+        let (answer, salt) = self.sealed(assignment)?;
+        assignment
+            .report(RunActV1::Seal(answer.seal(
+                &assignment.id,
+                assignment.subject(),
+                &salt,
+            )))
+            .await
+    }
+
+    /// The answer leaves this host only after a receipt proves that no other member can still seal one.
+    pub(super) async fn reveal(&self, assignment: &Assignment) -> Result<(), Failure> {
+        assignment
+            .proven_change(|it| (*it == RunChange::SealsClosed).then_some(()))
+            .await?;
+        let (answer, salt) = self.sealed(assignment)?;
+        self.finish(assignment, RunActV1::Reveal(answer, salt))
+            .await
+    }
+
+    pub(super) async fn choose(&self, assignment: &Assignment) -> Result<(), Failure> {
+        let answer = self.answer(assignment, Role::Chair).await?;
+        assignment.report(RunActV1::Choose(answer)).await
+    }
+
+    fn sealed(&self, assignment: &Assignment) -> Result<(ReviewV1, Digest), Failure> {
+        let entry = self.entry(assignment);
+        Canonical::from_canonical(&file::read_file(&entry)?)
+            .map_err(|_| failure(format!("{} is damaged", entry.display())))
+    }
+
+    async fn answer(&self, assignment: &Assignment, role: Role) -> Result<ReviewV1, Failure> {
+        let (contract, subject) = (assignment.contract().await?, assignment.subject());
+        let terms = contract
+            .terms
+            .panel_optional
+            .as_deref()
+            .filter(|it| it.chair == *subject || it.members.contains(subject));
+        let terms = terms.ok_or_else(|| failure("the contract has no panel with this agent"))?;
+        self.provider.check_hosts(&terms.hosts)?;
+        let packet = assignment.packet(&contract).await?;
+        let checkout = assignment
+            .check_out_head(self.provider.folder(), &contract)
+            .await?;
+        let mut prompt = Prompt::new(role, &packet, &checkout.base());
+        if role == Role::Chair {
+            prompt.answers = assignment.answers(&contract).await?;
+        }
+        self.provider
+            .ask(
+                assignment.id,
+                checkout.tree(),
+                &prompt,
+                terms.time_limit_seconds,
+            )
+            .await
+    }
+}

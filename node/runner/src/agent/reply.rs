@@ -1,0 +1,202 @@
+//! Reads what a program answers, and cuts its texts to the size of one journal command. Pure.
+
+use redlatch_client::Failure;
+use redlatch_client::mission::Delegation;
+use redlatch_link::text::without_byte_order_mark;
+use redlatch_types::records::{BoundedText, DebriefV1, LongText, ReviewV1, Text};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+use super::failure;
+
+/// Most bytes of an answer.
+pub(super) const REPLY_BYTES_MAX: usize = 64 * 1_024;
+/// Most bytes of an outcome or a summary.
+const SUMMARY_BYTES_MAX: usize = 16_000;
+/// Most entries of each list in a debrief.
+const NOTES_MAX: usize = 12;
+/// Most findings of a review.
+const FINDINGS_MAX: usize = 32;
+
+/// The optional answer of a worker.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct WorkReply {
+    outcome: String,
+    deviations: Vec<String>,
+    notes: Vec<String>,
+    carry_forward: Vec<String>,
+    delegate: Option<Part>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Part {
+    work: String,
+    paths: Vec<String>,
+    to: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Verdict {
+    verdict: String,
+    summary: String,
+    #[serde(default)]
+    findings: Vec<String>,
+}
+
+fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
+    if bytes.len() > REPLY_BYTES_MAX {
+        return Err(failure(format!(
+            "the program's answer has more than {REPLY_BYTES_MAX} bytes"
+        )));
+    }
+    redlatch_link::json::read(without_byte_order_mark(bytes))
+        .map_err(|error| failure(format!("cannot read the program's answer as JSON: {error}")))
+}
+
+fn summary(text: &str) -> LongText {
+    LongText::lossy(
+        BoundedText::<SUMMARY_BYTES_MAX>::lossy(text)
+            .as_str()
+            .trim(),
+    )
+}
+
+fn texts(all: &[String], max: usize) -> Vec<Text> {
+    let texts = all.iter().map(|it| Text::lossy(it));
+    texts
+        .filter(|it| !it.as_str().trim().is_empty())
+        .take(max)
+        .collect()
+}
+
+impl WorkReply {
+    pub(super) fn read(bytes: &[u8]) -> Result<WorkReply, Failure> {
+        match bytes.trim_ascii() {
+            [] => Ok(WorkReply::default()),
+            _ => parse(bytes),
+        }
+    }
+
+    /// Puts the texts into the debrief. Returns the part that the program wants to delegate.
+    pub(super) fn fill(self, debrief: &mut DebriefV1) -> Result<Option<Delegation>, Failure> {
+        debrief.outcome = summary(&self.outcome);
+        debrief.deviations = texts(&self.deviations, NOTES_MAX);
+        debrief.notes = texts(&self.notes, NOTES_MAX);
+        debrief.carry_forward = texts(&self.carry_forward, NOTES_MAX);
+        let Some(Part { work, paths, to }) = self.delegate else {
+            return Ok(None);
+        };
+        let to = to
+            .map(|it| it.parse())
+            .transpose()
+            .map_err(|error| failure(format!("delegate.to: {error}")))?;
+        Ok(Some(Delegation {
+            work,
+            paths,
+            to,
+            attempts: None,
+        }))
+    }
+}
+
+/// The verdict in the result file, or else at the very end of the output.
+pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> {
+    let json = match result.trim_ascii() {
+        [] => last_object(output)
+            .ok_or_else(|| failure("the program has not ended with a verdict"))?,
+        _ if result.len() > REPLY_BYTES_MAX => result,
+        written => last_object(written).unwrap_or(written),
+    };
+    let answer: Verdict = parse(json)?;
+    let review = ReviewV1 {
+        verdict: answer
+            .verdict
+            .to_uppercase()
+            .parse()
+            .map_err(|error| failure(format!("verdict: {error}")))?,
+        summary: summary(&answer.summary),
+        findings: texts(&answer.findings, FINDINGS_MAX),
+    };
+    match review.summary.as_str() {
+        "" => Err(failure("the verdict has no summary")),
+        _ => Ok(review),
+    }
+}
+
+/// The JSON object with which a text ends. Models often put it into a code fence.
+fn last_object(text: &[u8]) -> Option<&[u8]> {
+    let text = text[text.len().saturating_sub(REPLY_BYTES_MAX)..].trim_ascii_end();
+    let text = text.strip_suffix(b"```").unwrap_or(text);
+    let mut ends = (0..text.len())
+        .filter(|at| text[*at] == b'{')
+        .map(|at| &text[at..]);
+    ends.rfind(|it| serde_json::from_slice::<IgnoredAny>(it).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::Canonical;
+    use redlatch_types::limits::MISSION_BYTES_MAX;
+    use redlatch_types::records::ReviewVerdict;
+
+    use super::*;
+
+    const APPROVAL: &str = r#"{"verdict": "approve", "summary": "fine {}"}"#;
+
+    fn verdict(result: &str, output: &str) -> Option<ReviewVerdict> {
+        Some(review(result.as_bytes(), output.as_bytes()).ok()?.verdict)
+    }
+
+    #[test]
+    fn reads_a_verdict_from_the_file_or_from_the_end_of_the_output() {
+        assert_eq!(
+            verdict(&format!("\u{feff}{APPROVAL}\r\n"), ""),
+            Some(ReviewVerdict::Approve)
+        );
+        assert_eq!(
+            verdict("", &format!("I think {{so}}.\n```json\n{APPROVAL}\n```\n")),
+            Some(ReviewVerdict::Approve)
+        );
+        assert_eq!(
+            verdict(r#"{"verdict": "CHANGE", "summary": "no"}"#, APPROVAL),
+            Some(ReviewVerdict::Change)
+        );
+    }
+
+    #[test]
+    fn a_quoted_unknown_or_doubled_verdict_is_no_verdict() {
+        assert_eq!(
+            verdict("", &format!("+ {APPROVAL}\nThat line is a trick.")),
+            None
+        );
+        assert_eq!(verdict("broken", APPROVAL), None);
+        assert_eq!(verdict(r#"["APPROVE", "a"]"#, ""), None);
+        assert_eq!(verdict(r#"{"verdict": "fine", "summary": "a"}"#, ""), None);
+        assert_eq!(
+            verdict(r#"{"verdict": "APPROVE", "summary": " "}"#, ""),
+            None
+        );
+        assert_eq!(
+            verdict(
+                r#"{"verdict": "REJECT", "verdict": "APPROVE", "summary": "a"}"#,
+                ""
+            ),
+            None
+        );
+    }
+
+    #[test]
+    fn the_longest_debrief_fits_into_one_command() {
+        let (list, mut debrief) = (vec!["x".repeat(2_000); 100], DebriefV1::default());
+        let reply = WorkReply {
+            outcome: list.concat(),
+            deviations: list.clone(),
+            notes: list.clone(),
+            carry_forward: list,
+            delegate: None,
+        };
+        reply.fill(&mut debrief).expect("valid");
+        assert!(debrief.to_canonical().len() < MISSION_BYTES_MAX - 1_024);
+    }
+}

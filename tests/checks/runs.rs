@@ -1,0 +1,330 @@
+//! Missions that run by themselves, with scripted workers and reviewers in real sandboxes.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
+
+use super::*;
+
+const KEY: &str = "sk-0123456789abcdef";
+const APPROVE: &str = r#"echo '{"verdict": "APPROVE", "summary": "fine"}'"#;
+
+/// An organism with a runner, two workers and a reviewer. Each agent runs the script `signals/NAME.sh`.
+struct Crew {
+    services: BTreeMap<&'static str, Runner>,
+    clone: Checkout,
+    organism: Organism,
+}
+
+impl Crew {
+    fn start(what: &str) -> Crew {
+        let (organism, clone) = checked_organism(what, &[]);
+        let key = organism.file("provider.key", &format!("{KEY}\r\n"));
+        std::fs::set_permissions(key, PermissionsExt::from_mode(0o600)).expect("own");
+        for name in ["first", "second", "reviewer"] {
+            clone.json("operator", &format!("admit {name} --new agent"));
+        }
+        let services = BTreeMap::new();
+        let mut crew = Crew {
+            services,
+            clone,
+            organism,
+        };
+        for name in ["runner", "first", "second"] {
+            crew.start_service(name);
+        }
+        crew.clone
+            .run(&crew.proposal(""))
+            .assert_exit(2, &["reviewer"]);
+        crew.start_service("reviewer");
+        crew.script("reviewer", APPROVE);
+        crew
+    }
+
+    fn start_service(&mut self, name: &'static str) {
+        let section = format!(
+            "[{}]\ncommand = 'sh {}'\naccepts_delegation = true\nkey_files.API_KEY = '{}'\n",
+            if name == "reviewer" { name } else { "worker" },
+            self.organism.path(&format!("signals/{name}.sh")),
+            self.organism.path("provider.key"),
+        );
+        let section = if name == "runner" { "" } else { &section };
+        self.services.insert(
+            name,
+            Runner::start_with(&self.organism, name, name, section),
+        );
+    }
+
+    fn kill(&mut self, name: &str) {
+        self.services.remove(name).expect("running").process.kill();
+    }
+
+    /// Kills the leader and all services, and starts them again.
+    fn restart_all(&mut self) {
+        let leader = leader(&self.organism);
+        self.organism.kill(leader);
+        for (_, mut service) in std::mem::take(&mut self.services) {
+            service.process.kill();
+        }
+        self.organism.start_again(leader);
+        for name in ["first", "runner", "reviewer"] {
+            self.start_service(name);
+        }
+    }
+
+    /// In a script, `told TEXT` says whether the prompt has that text.
+    fn script(&self, name: &str, text: &str) {
+        let text = format!("set -e\ntold() {{ grep -qF \"$1\" $REDLATCH_PROMPT; }}\n{text}\n");
+        self.organism.file(&format!("signals/{name}.sh"), &text);
+    }
+
+    /// A line that waits for [`Crew::release`].
+    fn hold(&self, signal: &str) -> String {
+        let file = self.organism.path(&format!("signals/{signal}"));
+        format!("echo holds {signal}; until [ -e {file} ]; do sleep 0.1; done")
+    }
+
+    fn release(&self, signal: &str) {
+        self.organism.file(&format!("signals/{signal}"), "");
+    }
+
+    /// The command that proposes one step with work, and with these further keys.
+    fn proposal(&self, keys: &str) -> String {
+        let brief = format!(
+            "goal = 'a feature'\n[[steps]]\nland = 'main'\nwork = 'Add the feature'\n{keys}\n\
+             [[steps]]\nphase = 'acceptance'\ncommand = 'ls feature'\n"
+        );
+        format!("mission new {}", self.organism.file("brief.toml", &brief))
+    }
+
+    fn begin(&self, mission: &str, keys: &str) {
+        self.clone.json("agent", &self.proposal(keys));
+        self.clone
+            .json("approver", &format!("mission confirm {mission} --yes"));
+    }
+
+    /// Waits until `mission show` has this value.
+    #[track_caller]
+    fn wait_for(&self, mission: &str, pointer: &str, value: &str) -> Value {
+        eventually(&format!("{pointer} is {value}"), 2 * STEP_TIMEOUT, || {
+            let answer = self.clone.run(&format!("-o json mission show {mission}"));
+            let shown = (answer.code == Some(0)).then(|| answer.json())?;
+            let is_reached = shown.pointer(pointer).is_some_and(|it| it == value);
+            assert!(
+                is_reached || shown["next"] != "judge",
+                "a founder is called: {:#}",
+                shown["events"]
+            );
+            is_reached.then_some(shown)
+        })
+    }
+
+    /// Waits until `mission watch` prints a text. Returns all that it has printed.
+    fn watch(&self, mission: &str, text: &str) -> String {
+        let (log, line) = (
+            self.organism.file("watch.log", ""),
+            format!("mission watch {mission}"),
+        );
+        let mut watch = Landing(Process::start(
+            &mut self.clone.command("approver", &line),
+            Path::new(&log),
+        ));
+        watch.wait_for(text);
+        watch.0.output()
+    }
+
+    /// The workers have no grant, so a person decides each landing.
+    fn approve_landing(&self, mission: &str) {
+        self.wait_for(mission, "/run/phase", "merge_wait");
+        let before = self.clone.landed("main");
+        self.watch(mission, " approve ");
+        self.clone.approve();
+        eventually("the branch moves", STEP_TIMEOUT, || {
+            (self.clone.landed("main") != before).then_some(())
+        });
+    }
+}
+
+/// One member of each event of a kind, up to its first colon.
+fn events<'a>(shown: &'a Value, change: &str, member: &str) -> Vec<&'a str> {
+    let all = shown["events"].as_array().expect("a list").iter();
+    let texts = all
+        .filter(|it| it["change"] == change)
+        .filter_map(|it| it[member].as_str());
+    texts
+        .filter_map(|it| it.split([':', ' ', ';', ',']).next())
+        .collect()
+}
+
+#[test]
+fn work_lands_once_although_every_party_dies_in_every_phase() {
+    let mut crew = Crew::start("runs-outages");
+    let (base, own_key) = (
+        crew.clone.landed("main"),
+        crew.organism.organism_folder().join("clients"),
+    );
+    let (work, check) = (crew.hold("work"), crew.hold("check"));
+    let script = format!(
+        "[ ! -e {} ]; echo key $API_KEY; {work}; touch feature; echo '{check}' >held.test",
+        own_key.display()
+    );
+    crew.script("first", &script);
+    crew.script(
+        "reviewer",
+        &format!(
+            "[ ! -e feature ]; told held.test; rm check.sh; {}; {APPROVE}",
+            crew.hold("review")
+        ),
+    );
+    crew.clone.json("agent", &crew.proposal(""));
+    crew.kill("first");
+    crew.kill("second");
+    crew.clone.json("approver", "mission confirm m1 --yes");
+
+    crew.wait_for("m1", "/run/phase", "dispatching");
+    crew.restart_all();
+    let watched = crew.watch("m1", "holds work");
+    assert!(
+        watched.contains("key [masked]") && !watched.contains(KEY),
+        "{watched}"
+    );
+    crew.restart_all();
+    crew.release("work");
+    crew.wait_for("m1", "/run/phase", "gate");
+    crew.services["runner"].wait_for_metric("redlatch_runner_running_count 1");
+    crew.restart_all();
+    crew.release("check");
+    crew.watch("m1", "holds review");
+    crew.restart_all();
+    crew.release("review");
+    crew.watch("m1", " approve ");
+    crew.restart_all();
+
+    // The fallback lands the reviewed commit, and starts no program.
+    crew.kill("first");
+    crew.start_service("second");
+    crew.wait_for("m1", "/agent", "second");
+    crew.start_service("first");
+    crew.approve_landing("m1");
+    let shown = crew.wait_for("m1", "/state", "complete");
+    assert_eq!(events(&shown, "run_ended", "note"), ["lost"]);
+    assert_eq!(events(&shown, "run_cleaned", "by"), ["first", "first"]);
+    for once in ["run_delivered", "run_approved", "landed"] {
+        assert_eq!(events(&shown, once, "by").len(), 1, "{once}");
+    }
+    assert_eq!(crew.clone.landed("main^"), base);
+    assert_eq!(shown["run"]["commit"], crew.clone.landed("main"));
+}
+
+#[test]
+fn runs_learn_from_findings_and_obey_their_terms_and_a_red() {
+    let crew = Crew::start("runs-findings");
+    a_panel_plans_and_a_delegate_lands_a_part(&crew);
+    each_failure_is_a_finding_until_a_founder_is_called(&crew);
+    a_red_ends_the_program_and_the_work_goes_on_after_the_reset(&crew);
+}
+
+fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {
+    let member = |plan| {
+        format!(
+            r#"if [ $REDLATCH_ROLE = member ]; then echo '{{"verdict": "APPROVE", "summary": "{plan}"}}'; exit; fi"#
+        )
+    };
+    let first = r#"told 'both plans'
+        if told 'deviation: shorter'; then touch feature; echo '{"carry_forward": ["mind the gap"]}'
+        else echo '{"delegate": {"work": "Write the manual", "paths": ["manual"]}}'; fi >$REDLATCH_RESULT"#;
+    let second = r#"told 'Write the manual'; printf 'a\0b' >manual; echo '{"deviations": ["shorter"]}' >$REDLATCH_RESULT"#;
+    let chair = r#"told 'plan a'; told 'plan b'; echo '{"verdict": "APPROVE", "summary": "both plans", "findings": ["they fit"]}'"#;
+    crew.script("first", &format!("{}\n{first}", member("plan a")));
+    crew.script("second", &format!("{}\n{second}", member("plan b")));
+    crew.script(
+        "reviewer",
+        &format!("if [ $REDLATCH_ROLE = chair ]; then {chair}; else {APPROVE}; fi"),
+    );
+    crew.begin("m1", "panel = ['first', 'second']");
+    crew.wait_for("m1", "/run/worker", "second");
+    crew.approve_landing("m1");
+    crew.wait_for("m1", "/run/worker", "first");
+    crew.approve_landing("m1");
+    crew.wait_for("m1", "/next", "judge");
+    crew.clone.json("approver", "mission answer m1 --yes");
+    let shown = crew.wait_for("m1", "/state", "complete");
+    assert_eq!(events(&shown, "run_delivered", "by"), ["second", "first"]);
+}
+
+fn each_failure_is_a_finding_until_a_founder_is_called(crew: &Crew) {
+    let base = crew.clone.landed("main");
+    crew.script(
+        "first",
+        "told 'mind the gap'
+        if told 'be polite'; then true
+        elif told 'FAILED broken.test'; then rm broken.test
+        elif told 'outside the permitted'; then echo false >broken.test; echo more >feature
+        else echo >check.sh; fi",
+    );
+    crew.script(
+        "reviewer",
+        r#"echo '{"verdict": "CHANGE", "summary": "no", "findings": ["be polite"]}'"#,
+    );
+    // The second worker gets the change of the first one, and takes it back.
+    crew.script(
+        "second",
+        "git reset -q --hard; told 'a key of the provider' || echo $API_KEY >feature",
+    );
+    crew.begin("m2", "paths = ['feature', '*.test']\nattempts = 6");
+    let shown = crew.wait_for("m2", "/next", "judge");
+    assert_eq!(
+        events(&shown, "run_ended", "note"),
+        [
+            "forbidden_path",
+            "check_failed",
+            "program_failed",
+            "no_progress",
+            "change_requested",
+            "no_progress"
+        ]
+    );
+    assert_eq!(
+        events(&shown, "run_started", "by"),
+        ["first", "first", "second", "second", "first", "first"]
+    );
+    assert_eq!(crew.clone.landed("main"), base);
+    wait_until_clean(crew, "m2");
+}
+
+fn wait_until_clean(crew: &Crew, mission: &str) -> Value {
+    eventually("nothing of the runs remains", STEP_TIMEOUT, || {
+        let shown = crew
+            .clone
+            .json("approver", &format!("mission show {mission}"));
+        (events(&shown, "run_cleaned", "by").len() == events(&shown, "run_started", "by").len())
+            .then_some(shown)
+    })
+}
+
+fn a_red_ends_the_program_and_the_work_goes_on_after_the_reset(crew: &Crew) {
+    crew.script(
+        "second",
+        &format!(
+            "told say-please; setsid sleep 600 & {}; echo please >feature",
+            crew.hold("work")
+        ),
+    );
+    crew.script("reviewer", APPROVE);
+    crew.clone
+        .json("approver", "mission answer m2 --yes --reason say-please");
+    crew.watch("m2", "holds work");
+    crew.clone.json(
+        "operator",
+        "red raise --scope repository:demo --reason drill",
+    );
+    let shown = wait_until_clean(crew, "m2");
+    assert_eq!(events(&shown, "run_ended", "note").last(), Some(&"stopped"));
+    assert_eq!(shown["run"]["phase"], "failed");
+
+    crew.release("work");
+    crew.organism.wait_until_stops_end("after the drill");
+    crew.organism
+        .propose_and_approve(&["reset", "--cause", "drill"]);
+    crew.approve_landing("m2");
+    crew.wait_for("m2", "/state", "complete");
+}
