@@ -99,6 +99,10 @@ pub const CHECKS_OPEN_PER_SUBJECT_MAX: usize = 16;
 pub const CHECKS_KEPT_PER_SUBJECT_MAX: usize = 64;
 /// Bytes of a runner's receipt in the journal.
 pub const CHECK_RECEIPT_BYTES_MAX: usize = 4_096;
+/// Bytes that each block of the repository adds to such a receipt.
+pub const BLOCK_SCOPE_BYTES_MAX: usize = 128;
+/// Bytes of all blocks of a constitution.
+pub const BLOCKS_BYTES_MAX: usize = 64 * 1_024;
 /// How often the sentinel sends a test pulse through the actuator into the journal.
 pub const PROOF_TEST_EVERY_MS: u64 = MINUTE_MS;
 /// Maximum age of the last proof of the stop path. If the proof is older, nothing positive is
@@ -166,6 +170,22 @@ pub const MISSION_NESTED_BRANCHES_MAX: usize = 8;
 pub const MISSION_LISTED_MAX: usize = 64;
 /// Bytes of one command about a mission, with its texts.
 pub const MISSION_BYTES_MAX: usize = 64 * 1_024;
+/// From this feature level on, a step can have workers, a panel and a deadline.
+pub const RUN_LEVEL: u64 = 9;
+/// Workers, reviewers or members of a panel in one step.
+pub const RUN_PARTIES_MAX: usize = 8;
+/// Runs at one position before a founder is called.
+pub const RUN_ATTEMPTS_MAX: u64 = 32;
+/// Failures of one worker in a row after which a fallback takes over.
+pub const RUN_FAILURES_MAX: u64 = 2;
+/// Earlier reports and findings in a packet.
+pub const RUN_FINDINGS_MAX: usize = 12;
+/// What each phase of a run or panel may take besides its programs, in seconds.
+pub const RUN_GRACE_SECONDS: u64 = 10 * 60;
+/// How long an approved commit waits for its landing, in seconds.
+pub const RUN_MERGE_WAIT_SECONDS: u64 = 4 * 24 * 60 * 60;
+/// The end of a running program's log that the leader keeps, in bytes.
+pub const RUN_LIVE_LOG_BYTES_MAX: usize = 16 * 1_024;
 
 /// Leaves between two StateRoot leaves.
 pub const STATE_ROOT_EVERY_LEAVES: u64 = 4_096;

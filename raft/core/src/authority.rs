@@ -23,7 +23,7 @@ use redlatch_types::{
     ResourceId, Scope, SubjectId, TickNumber, TransactionId,
 };
 
-use crate::checks::CheckJob;
+use crate::checks::{CheckJob, KeptReceipt};
 use crate::intent_index::{IntentIndex, is_open};
 use crate::mission::Missions;
 use crate::planted::Bug;
@@ -98,6 +98,10 @@ pub struct Authority {
     #[n(19)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub gates: BTreeMap<Name, GateReportV1>,
+    /// The last receipt of each block, by repository and name. Not encoded if empty.
+    #[n(20)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub block_receipts: BTreeMap<(Name, Name), KeptReceipt>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

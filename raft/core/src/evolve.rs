@@ -81,7 +81,7 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::QuorumKeyActivated(epoch, key, it, _) => key_activated(state, *epoch, *key, *it),
         // The epoch that is published in the same entry also says that there is no key.
         Event::QuorumKeyVoided(_) => govern(state, |it| it.quorum_key = None),
-        Event::ConstitutionAmended(new) => govern(state, |it| it.constitution = (**new).clone()),
+        Event::ConstitutionAmended(new) => checks::amended(state, new),
         Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
             govern(state, |it| it.roster = (**roster).clone());
         }
@@ -659,6 +659,9 @@ fn effect_reported(state: &mut Authority, id: &TransactionId, outcome: OutcomeKi
     };
     if outcome == OutcomeKind::OutcomeUnknown {
         return;
+    }
+    if outcome == OutcomeKind::Done {
+        checks::landed(state, &intent);
     }
     release(state, id);
     let Some(intent) = state.intents.get(&intent) else {

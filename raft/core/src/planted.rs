@@ -246,5 +246,35 @@ redlatch_types::planted_bugs! {
         TagsMove,
         /// Persons adopt a head, although the journal has another one than they have seen.
         AnyHeadAdopted,
+        /// A run is dispatched, and goes on, under a RED.
+        RunIgnoresRed,
+        /// One execution id is acknowledged twice.
+        RunStartsTwice,
+        /// A run accepts a second result.
+        RunDeliversTwice,
+        /// A report about an earlier run counts for the current one.
+        OldRunReports,
+        /// Any subject reviews, also the worker.
+        AnybodyReviews,
+        /// A commit that no reviewer has approved lands for a step with work.
+        LandsUnreviewed,
+        /// A run ends while its committed landing can still move the ref.
+        RunEndsInFlight,
+        /// A run is dispatched although the budget does not cover it.
+        RunOverBudget,
+        /// A mission completes although a checkout or process of a run may remain.
+        ClosesUncleaned,
+        /// An answer of a panel is shown while others can still be sealed.
+        PanelRevealsEarly,
+        /// A delegation has more paths, workers or attempts than its whole.
+        DelegationWidens,
+        /// A landing touches a block without the checks of that block.
+        BlockUnchecked,
+        /// A landing that expects earlier versions of the blocks is accepted.
+        StaleBlockLands,
+        /// A receipt of a block stays fresh after its versions or files have changed.
+        StaleReceiptIsFresh,
+        /// An amendment, which the quorum may decide, changes the blocks.
+        AmendmentChangesBlocks,
     }
 }

@@ -20,6 +20,7 @@ use minicbor::{Decode, Encode};
 
 use super::admission::AdmissionV1;
 use super::base::{ActionClass, Mode, Text, Tier};
+use super::block::BlockPayload;
 use super::bundled::{AdmitPayload, RenewalPayload, RepositoryPayload, RestorationPayload};
 use super::call::CallPayload;
 use super::effect::OutcomeKind;
@@ -88,6 +89,9 @@ pub enum ActionPayload {
     /// Let an effector run one of its actions.
     #[n(16)]
     Call(#[n(0)] Box<CallPayload>),
+    /// Ratify or archive a block of the constitution.
+    #[n(17)]
+    BlockChange(#[n(0)] Box<BlockPayload>),
 }
 
 /// Payload of `land`: moves one ref from `old` to `new`.
@@ -378,7 +382,9 @@ impl ActionPayload {
         match self {
             ActionPayload::Land(_) => ActionClass::Land,
             ActionPayload::ReleasePromote(_) => ActionClass::ReleasePromote,
-            ActionPayload::ConstitutionAmend(_) => ActionClass::ConstitutionAmend,
+            ActionPayload::ConstitutionAmend(_) | ActionPayload::BlockChange(_) => {
+                ActionClass::ConstitutionAmend
+            }
             ActionPayload::ModeActivate(_) => ActionClass::ModeActivate,
             ActionPayload::GrantChange(_) => ActionClass::GrantChange,
             ActionPayload::RosterChange(_) => ActionClass::RosterChange,
@@ -407,7 +413,9 @@ impl ActionPayload {
             | ActionPayload::BlockArchive(swap)
             | ActionPayload::ExternalEffect(swap) => ResourceRef::External(swap.resource.clone()),
             ActionPayload::Call(it) => ResourceRef::External(it.swap.resource.clone()),
-            ActionPayload::ConstitutionAmend(_) => organism("constitution"),
+            ActionPayload::ConstitutionAmend(_) | ActionPayload::BlockChange(_) => {
+                organism("constitution")
+            }
             ActionPayload::ModeActivate(_) => organism("mode"),
             ActionPayload::GrantChange(_) => organism("grants"),
             ActionPayload::SubjectChange(_) => organism("subjects"),
@@ -445,6 +453,7 @@ impl ActionPayload {
             | ActionPayload::KeyChange(..)
             | ActionPayload::VerifierSetChange(..)
             | ActionPayload::AdoptHead(..)
+            | ActionPayload::BlockChange(..)
             | ActionPayload::ResolveEffect(..) => None,
         }
     }
@@ -476,6 +485,7 @@ impl ActionPayload {
             | ActionPayload::ExternalEffect(..)
             | ActionPayload::Call(..)
             | ActionPayload::AdoptHead(..)
+            | ActionPayload::BlockChange(..)
             | ActionPayload::ResolveEffect(..) => 0,
         }
     }

@@ -202,7 +202,7 @@ impl ActionPayload {
             ActionPayload::VerifierSetChange(seats) => {
                 seats.iter().any(|it| it.admission_optional.is_some())
             }
-            ActionPayload::AdoptHead(_) => true,
+            ActionPayload::AdoptHead(_) | ActionPayload::BlockChange(_) => true,
             ActionPayload::Land(_)
             | ActionPayload::ReleasePromote(_)
             | ActionPayload::ConstitutionAmend(_)

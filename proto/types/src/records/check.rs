@@ -9,6 +9,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::{GitRef, LandPayload};
 use super::base::Text;
+use super::block::{BlockScopeV1, BlockV1};
 use super::gate::GateReceiptV1;
 use super::refs::PullRequestV1;
 use crate::bytes::{Bytes, Digest};
@@ -82,19 +83,8 @@ impl CheckV1 {
     /// The first of `paths` that is a defining path, or lies in one. Letter case is ignored, because some programs and
     /// file systems ignore it.
     pub fn first_defining<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-        let texts = self
-            .defining_paths
-            .iter()
-            .map(|it| it.as_str().to_lowercase());
-        let texts = texts.flat_map(|it| [format!("{it}/**"), it]);
-        let patterns: Vec<_> = texts.map(|it| Pattern::new(&it)).collect();
-        paths.into_iter().find(|path| {
-            let path = path.to_lowercase();
-            // A pattern that cannot be read counts as changed.
-            patterns
-                .iter()
-                .any(|it| it.as_ref().map_or(true, |it| it.matches(&path)))
-        })
+        let is_defining = path_matcher(&self.defining_paths);
+        paths.into_iter().find(|it| is_defining(it))
     }
 
     /// Checks the fields.
@@ -120,6 +110,20 @@ impl CheckV1 {
         } else {
             Ok(())
         }
+    }
+}
+
+/// Tells whether a path matches one of the patterns, or lies in a folder that does, in any letter case. A pattern that
+/// cannot be read matches every path.
+pub(super) fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool {
+    let texts = patterns.iter().map(|it| it.as_str().to_lowercase());
+    let texts = texts.flat_map(|it| [format!("{it}/**"), it]);
+    let patterns: Vec<_> = texts.map(|it| Pattern::new(&it)).collect();
+    move |path| {
+        let path = path.to_lowercase();
+        patterns
+            .iter()
+            .any(|it| it.as_ref().map_or(true, |it| it.matches(&path)))
     }
 }
 
@@ -198,6 +202,10 @@ pub struct CheckJobV1 {
     /// Path or URL of the repository, if persons have added it.
     #[n(2)]
     pub url_optional: Option<Text>,
+    /// The ratified blocks of the repository. Not encoded if empty.
+    #[n(3)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub blocks: Vec<BlockV1>,
 }
 
 /// The part of a receipt that is about a named check.
@@ -216,6 +224,10 @@ pub struct CheckedV1 {
     /// Event id of the request, so that the result of one try cannot answer another one.
     #[n(3)]
     pub request_id: EventId,
+    /// The scope of each block of the job, in the job's order. Not encoded if empty.
+    #[n(4)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub blocks: Vec<BlockScopeV1>,
 }
 
 impl GateReceiptV1 {

@@ -64,8 +64,7 @@ pub struct CausalEnvelopeV1 {
     /// The delegation, as in the payload.
     #[n(14)]
     pub delegation_id_optional: Option<Digest>,
-    /// The system block that the event is about. Must not be set, because the journal keeps no
-    /// blocks yet.
+    /// The blocks of a landing: [`ProposalV1::block_id`].
     #[n(15)]
     pub block_id_optional: Option<Digest>,
     /// The receipt that the event is about. Must not be set, because no command acts on a receipt
@@ -139,11 +138,10 @@ pub struct ProposalV1 {
     /// Version of the resource that the proposer has seen.
     #[n(6)]
     pub expected_store_version: u64,
-    /// Version of the block's boundary that the proposer has seen. Must be 1, because this release
-    /// has no blocks yet.
+    /// The boundary version that the proposer has seen: [`super::ConstitutionV1::versions_for`].
     #[n(7)]
     pub expected_boundary_version: u64,
-    /// Version of the block's contract that the proposer has seen. Must be 1.
+    /// The contract version that the proposer has seen.
     #[n(8)]
     pub expected_contract_version: u64,
     /// Digests of the evidence (gate receipts), ascending.

@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use super::action::ActionPayload;
 use super::action::GitRef;
 use super::base::{ActionClass, Mode, RiskClass, Text, Tier, words};
+use super::block::BlockV1;
 use super::check::CheckV1;
 use super::clause::PolicyClauseV1;
 use super::human::{AttestationClass, HumanKeyV1};
@@ -164,6 +165,10 @@ pub struct ConstitutionV1 {
     #[n(20)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub reserved_resources: Vec<ResourceScope>,
+    /// The blocks, by repository and name. Only a [`super::BlockPayload`] changes them. Not encoded if empty.
+    #[n(21)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub blocks: Vec<BlockV1>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one

@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActionClass, AuthorityVariant, Effect, Ingress, Mode, RiskClass, Tier};
+use super::block::BlockReceiptV1;
 use super::check::BaseV1;
 use super::refs::PullRequestV1;
 use crate::bytes::Digest;
@@ -129,7 +130,7 @@ pub struct SovereignActionIntentV1 {
     /// yet.
     #[n(33)]
     pub organism_repo_brain_digest: Digest,
-    /// One digest over mission, candidate and promotion. Mission heads and blocks do not exist yet.
+    /// One digest over mission, candidate and promotion.
     #[n(34)]
     pub mission_head_block_candidate_promotion_digest: Digest,
     /// One digest over mode, grant, tier, risk, scope and budget, so that a decision can name all
@@ -180,6 +181,10 @@ pub struct SovereignActionIntentV1 {
     /// The pull request that a landing is for.
     #[n(49)]
     pub pull_request_optional: Option<PullRequestV1>,
+    /// A receipt for each block whose checks the landing needs. Not encoded if empty.
+    #[n(50)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub blocks: Vec<BlockReceiptV1>,
 }
 
 impl SovereignActionIntentV1 {

@@ -18,6 +18,8 @@ use super::action::{GitRef, ResourceRef};
 use super::base::{LongText, Text, words};
 use super::human::HumanApprovalV1;
 use super::mission_event::FrozenContractV1;
+use super::run::RunActV1;
+use super::step_terms::{BadTerms, StepTermsV1, ensure};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{ChallengeId, HumanKeyId, MissionNumber, Name, ResourceId, SubjectId};
@@ -68,6 +70,12 @@ words! {
         5 Judgement "judgement",
         /// A RED has undone a landing of this mission. Only the journal opens such a branch.
         6 Undone "undone",
+        /// The work cannot go on by itself. Only the journal opens such a branch, with a [`super::Stall`] as its cause.
+        7 Stalled "stalled",
+        /// Another worker lands a part of the work.
+        8 Delegation "delegation",
+        /// A founder decides whether the next mission receives these notes.
+        9 CarryForward "carry_forward",
     }
 }
 
@@ -82,6 +90,21 @@ words! {
         3 Cancelled "cancelled",
         /// Another mission replaces this one.
         4 Superseded "superseded",
+    }
+}
+
+impl BranchKind {
+    /// Whether only the journal opens such a branch. Its contract has no text.
+    pub fn is_by_journal(self) -> bool {
+        matches!(self, BranchKind::Undone | BranchKind::Stalled)
+    }
+
+    /// Whether it needs the feature level of runs. Such a branch ends as soon as it no longer blocks the work.
+    pub fn is_of_runs(self) -> bool {
+        matches!(
+            self,
+            BranchKind::Stalled | BranchKind::Delegation | BranchKind::CarryForward
+        )
     }
 }
 
@@ -127,6 +150,13 @@ pub struct ContractV1 {
     /// Runners that may verify, ascending. Empty for the methods that need none.
     #[n(6)]
     pub verifiers: Vec<SubjectId>,
+    /// What a worker must do, what a panel is asked, or the notes of a carry-forward.
+    #[n(7)]
+    pub task_optional: Option<LongText>,
+    /// Workers, panel and deadline. Not encoded if empty.
+    #[n(8)]
+    #[cbor(skip_if = "StepTermsV1::is_empty")]
+    pub terms: StepTermsV1,
 }
 
 impl ContractV1 {
@@ -152,6 +182,7 @@ impl ContractV1 {
             phase: self.phase,
             method: self.method,
             landing_optional: self.landing(),
+            terms: self.terms.clone(),
         }
     }
 
@@ -179,8 +210,33 @@ impl ContractV1 {
         } else if self.phase == StepPhase::Readiness && self.method == ProofMethod::Landing {
             Err(MissingField::Readiness)
         } else {
-            Ok(())
+            self.check_terms(places).map_err(MissingField::Terms)
         }
+    }
+
+    fn check_terms(&self, places: &[Name]) -> Result<(), BadTerms> {
+        let terms = &self.terms;
+        ensure(
+            self.phase != StepPhase::Readiness || terms.is_empty(),
+            BadTerms::Readiness,
+        )?;
+        if let Some(work) = &terms.work_optional {
+            ensure(self.landing() == Some(work.branch.id()), BadTerms::Target)?;
+            ensure(
+                self.task_optional
+                    .iter()
+                    .any(|it| !it.as_str().trim().is_empty()),
+                BadTerms::Task,
+            )?;
+        }
+        ensure(
+            terms
+                .panel_optional
+                .iter()
+                .all(|it| it.repository == self.place),
+            BadTerms::Target,
+        )?;
+        terms.check(places)
     }
 }
 
@@ -242,6 +298,9 @@ pub enum MissingField {
     /// `consents` of a readiness record.
     #[error("consents must have no empty entry")]
     Consents,
+    /// `terms` of a contract.
+    #[error(transparent)]
+    Terms(BadTerms),
 }
 
 /// The scope of a mission. Once persons have confirmed it, only a new mission can change it.
@@ -395,7 +454,7 @@ pub struct MissionCommandV1 {
     /// The mission. A new one has the next number. 0 if the command is about records.
     #[n(0)]
     pub mission: MissionNumber,
-    /// Number of the mission's last event. 0 for a new mission. If the command is about records:
+    /// Number of the mission's last event. 0 for a new mission and for a run. If the command is about records:
     /// the number of records that are confirmed already.
     #[n(1)]
     pub head: u64,
@@ -444,6 +503,12 @@ pub enum MissionActV1 {
     /// End the mission as failed, and say why.
     #[n(12)]
     GiveUp(#[n(0)] Text),
+    /// Report about the run or panel with this id.
+    #[n(13)]
+    Run(#[n(0)] Digest, #[n(1)] Box<RunActV1>),
+    /// Keep a work note.
+    #[n(14)]
+    Note(#[n(0)] LongText),
 }
 
 /// A runner's statement about the target of a contract. Signed by the runner.

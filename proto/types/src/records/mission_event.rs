@@ -6,6 +6,8 @@ use super::base::LongText;
 use super::mission::{
     BranchKind, MissionAnswerV1, MissionDisposition, MissionReadingV1, ProofMethod, StepPhase,
 };
+use super::run::RunChange;
+use super::step_terms::StepTermsV1;
 use crate::bytes::Digest;
 use crate::event::Origination;
 use crate::ids::{IntentDigest, MissionNumber, Name, ResourceId, SubjectId};
@@ -26,6 +28,10 @@ pub struct FrozenContractV1 {
     /// The ref that must move, if a landing proves it.
     #[n(3)]
     pub landing_optional: Option<ResourceId>,
+    /// Workers, panel and deadline. Not encoded if empty.
+    #[n(4)]
+    #[cbor(skip_if = "StepTermsV1::is_empty")]
+    pub terms: StepTermsV1,
 }
 
 /// What the state keeps of a brief.
@@ -220,6 +226,12 @@ pub enum MissionChange {
     /// the commit that the mission has landed last.
     #[n(20)]
     Repeated(#[n(0)] u64, #[n(1)] Digest),
+    /// The run or panel with this id has changed.
+    #[n(21)]
+    Run(#[n(0)] Digest, #[n(1)] RunChange),
+    /// The command has a work note. Nothing else changes.
+    #[n(22)]
+    Noted,
 }
 
 impl MissionChange {
@@ -246,13 +258,16 @@ impl MissionChange {
             MissionChange::Declined(..) => "declined",
             MissionChange::Failed(..) => "failed",
             MissionChange::Repeated(..) => "repeated",
+            MissionChange::Run(_, change) => change.word(),
+            MissionChange::Noted => "noted",
         }
     }
 
-    /// Whether the mission made a step that a RED stops: it opened, advanced or succeeded.
+    /// Whether the mission made a step that a RED stops: it opened, began work, advanced or succeeded.
     pub fn is_positive(&self) -> bool {
         match self {
             MissionChange::Opened | MissionChange::Advanced(_) => true,
+            MissionChange::Run(_, change) => change.is_positive(),
             MissionChange::Closed(packet) => packet.disposition == MissionDisposition::Complete,
             MissionChange::Drafted(..)
             | MissionChange::Readied(..)
@@ -270,6 +285,7 @@ impl MissionChange {
             | MissionChange::Assigned(..)
             | MissionChange::Failed(..)
             | MissionChange::Repeated(..)
+            | MissionChange::Noted
             | MissionChange::Declined(..) => false,
         }
     }

@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 
 use super::base::{AuthorityVariant, Mode, Tier, words};
 use super::binding::CommonBindingSet;
+use super::block::BlockReceiptV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{
@@ -178,6 +179,10 @@ pub struct CommitMarkerV1 {
     /// State time after which the effect can no longer be claimed.
     #[n(6)]
     pub effect_deadline: u64,
+    /// The block receipts of a landing. Not encoded if empty.
+    #[n(7)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub blocks: Vec<BlockReceiptV1>,
 }
 
 /// Why a transaction or intent ended without an effect.

@@ -166,6 +166,12 @@ impl<T: Draw> Draw for Vec<T> {
     }
 }
 
+impl<A: Draw, B: Draw> Draw for (A, B) {
+    fn draw(g: &mut Gen) -> (A, B) {
+        (g.draw(), g.draw())
+    }
+}
+
 impl<T: Draw> Draw for Box<T> {
     fn draw(g: &mut Gen) -> Box<T> {
         Box::new(g.draw())
@@ -289,8 +295,8 @@ structs! {
     ProtectionV1 { repository, ref_prefixes, allows_submodules }
     PullRequestV1 { number, head }
     GateReportV1 { repository, previous_digest, is_relay, moved, weakness, unknown }
-    CheckJobV1 { request, check, url_optional }
-    CheckedV1 { definition_digest, base_commit, is_redefined, request_id }
+    CheckJobV1 { request, check, url_optional, blocks }
+    CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks }
     AdmitPayload { subject, human_keys, grant_optional }
     RepositoryPayload { repository, gate, subjects }
     RenewalPayload {
@@ -416,7 +422,7 @@ structs! {
         allowed_autonomy_modes, objectives_non_goals, budgets_risk_actions_digest,
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
-        webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources
+        webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources, blocks
     }
     RelyingPartyV1 { rp_id, origins }
     IndependenceSpecV1 {
@@ -474,7 +480,7 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks, pull_request_optional
+        base_optional, waived_checks, redefined_checks, pull_request_optional, blocks
     }
     SentinelRedOutboxV1 {
         outbox_epoch, previous_outbox_root_digest, red_verdict, source_intent_digest_optional,
@@ -563,7 +569,7 @@ structs! {
     }
     CommitMarkerV1 {
         marker, transaction_id, intent_digest, transaction_digest, committed_at,
-        authorization_snapshot, effect_deadline
+        authorization_snapshot, effect_deadline, blocks
     }
     SentinelVerdictV1 {
         verdict_id, sentinel_identity_key_binary_policy_digest, metric_evidence_rollback_digest,
@@ -571,7 +577,7 @@ structs! {
         constitution_epoch, autonomy_epoch, risk_scope_digest, candidate_digest_optional, nonce,
         issued_at, expires_at, reason_optional
     }
-    ContractV1 { phase, claim, method, place, target, expected, verifiers }
+    ContractV1 { phase, claim, method, place, target, expected, verifiers, task_optional, terms }
     BriefV1 { goal, steps, agent, contacts, budget, places, supersedes_optional }
     ReadinessV1 { tools, access, cost, fallbacks, consents, expires_at }
     ClaimV1 { value, note, used }
@@ -583,7 +589,7 @@ structs! {
     }
     MissionReadingV1 { mission, head, contract, evidence }
     MissionAnswerV1 { mission, head, question, decision, reason, assertion }
-    FrozenContractV1 { digest, phase, method, landing_optional }
+    FrozenContractV1 { digest, phase, method, landing_optional, terms }
     MissionScopeV1 {
         scope_digest, steps, first_agent, contacts, budget, places, supersedes_optional
     }
@@ -593,6 +599,18 @@ structs! {
         used, carry_forward, end_number, ended_at
     }
     MissionEventV1 { mission, head, change, basis }
+    StepTermsV1 { work_optional, panel_optional, deadline_seconds_optional }
+    WorkTermsV1 {
+        branch, workers, reviewers, checks, paths, attempts, cost, time_limit_seconds, capabilities, hosts
+    }
+    PanelTermsV1 { members, chair, time_limit_seconds, hosts, repository }
+    ReviewV1 { verdict, summary, findings }
+    DebriefV1 { outcome, deviations, notes, carry_forward, log_optional }
+    DispatchV1 { worker, attempt, cost }
+    PacketV1 { scope_digest, contract_digest, base, sources, block_versions_optional }
+    BlockV1 { name, branch, paths, checks, boundary_version, contract_version }
+    BlockScopeV1 { name, boundary_version, contract_version, resolution_hash, is_touched }
+    BlockReceiptV1 { scope, checks }
     Mandate { scopes, verbs, rollback_candidate_plan_digest }
     Origination { subject_id, event_id, payload_digest, expires_at, envelope, payload }
     Ground { number, scopes, cause }
@@ -611,7 +629,7 @@ enums! {
         Land(_), ReleasePromote(_), ConstitutionAmend(_), ModeActivate(_), GrantChange(_),
         RosterChange(_), ResetFrozen(_), BlockRatify(_), BlockArchive(_), SubjectChange(_),
         KeyChange(_), VerifierSetChange(_), ExternalEffect(_), ResolveEffect(_), AdoptHead(_),
-        Call(_),
+        Call(_), BlockChange(_),
     }
     GrantPayload { Promote(_), Demote(_, _), Revoke(_), Renew(_), Restore(_), }
     RosterPayload { Join(_), Promote(_), Remove(_), Readmit(_, _), }
@@ -644,7 +662,16 @@ enums! {
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {
         New(_), Ready(_), Claim(_), Branch(_), Enter(_), Park(_), Spend(_, _), Assign(_),
-        Complete(_), Cancel, Record(_), GiveUp(_),
+        Complete(_), Cancel, Record(_), GiveUp(_), Run(_, _), Note(_),
+    }
+    BlockPayload { Ratify(_), Archive(_, _), }
+    RunActV1 {
+        Start(_), Deliver(_, _), Fail(_, _), Review(_, _, _), TakeOver(_), Clean, Seal(_),
+        Reveal(_, _), Choose(_),
+    }
+    RunChange {
+        Dispatched(_), Started(_), Delivered(_), Checked(_), Approved(_), Ended(_, _), Cleaned,
+        PanelOpened(_), Sealed(_, _), SealsClosed, Revealed(_), AnswersClosed(_), Chosen(_),
     }
     RunnerEvidence { Receipt(_), Readback(_), Failure(_), }
     MissionDecision { Confirm, Approve, Unblock(_), Close(_), Decline, }
@@ -653,7 +680,7 @@ enums! {
         Drafted(_), Readied(_, _), Confirmed(_, _), Opened, Claimed(_, _), Proven(_), Landed(_),
         Advanced(_), BranchOpened(_, _), BranchJoined(_), BranchEntered(_, _), BranchParked(_),
         BranchUnblocked(_), ProofVoided(_), Spent(_), Assigned(_), Closed(_), Declined(_),
-        Failed(_), Repeated(_, _),
+        Failed(_), Repeated(_, _), Run(_, _), Noted,
     }
     Accepted {
         Bootstrapped, Ticked(_, _), QuorumKeyActivated(_), Frozen(_), Authorized(_), Prepared(_),
@@ -681,5 +708,5 @@ words! {
     VoteVerdict ActorKind Mode AuthorityVariant Tier ActionClass RiskClass Effect Ingress
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
-    BranchKind MissionDisposition
+    BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind
 }

@@ -1,9 +1,12 @@
 //! Decides requests for checks and their results, and demands the results when a landing is frozen.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::{CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX};
+use redlatch_types::limits::{
+    BLOCK_SCOPE_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX,
+};
 use redlatch_types::records::{
-    CheckJobV1, CheckRequestV1, ClientIdentityV1, GateReceiptV1, ProposalV1,
+    BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1,
+    GateReceiptV1, LandPayload, ProposalV1,
 };
 use redlatch_types::{Digest, Name, Refusal, Signed};
 
@@ -63,6 +66,11 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
         request: request.clone(),
         check: check.clone(),
         url_optional: governance.repositories.get(&check.repository).cloned(),
+        blocks: governance
+            .constitution
+            .ratified_blocks(&check.repository)
+            .cloned()
+            .collect(),
     };
     let event = Event::CheckRequested(Box::new(job), origination(command, caller));
     Ok((vec![event], accepted))
@@ -72,8 +80,12 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
 pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decision {
     let (governance, receipt, envelope) = (governance(state)?, signed.record(), signed.envelope());
     check_scope(governance, signed.scope())?;
+    let scopes = receipt
+        .check_optional
+        .as_ref()
+        .map_or(0, |it| it.blocks.len());
     ensure(
-        envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX,
+        envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + scopes * BLOCK_SCOPE_BYTES_MAX,
         Refusal::LimitExceeded,
     )?;
     let runner = governance
@@ -101,6 +113,12 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
         receipt.gate_id == check.name && receipt.command == check.command,
         Refusal::StaleScope,
     )?;
+    let blocks = || governance.constitution.ratified_blocks(&check.repository);
+    let has_all_blocks = blocks().count() == scopes
+        && blocks()
+            .zip(&checked.blocks)
+            .all(|(block, it)| block.has_scope(it));
+    ensure(has_all_blocks, Refusal::StaleScope)?;
     let event = Event::CheckReported(
         runner.subject_id.clone(),
         Box::new(receipt.clone()),
@@ -109,8 +127,17 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     Ok((vec![event], Accepted::CheckReported(id)))
 }
 
-/// Refuses a landing unless each required check is waived, or has a passed receipt among the evidence. Returns the
-/// checks whose defining paths the landing changes.
+/// What the receipts of a landing say.
+#[derive(Default)]
+pub(crate) struct Checked {
+    /// The checks whose defining paths the landing changes.
+    pub(crate) redefined: Vec<Name>,
+    pub(crate) blocks: Vec<BlockReceiptV1>,
+    signed: Vec<BlockScopeV1>,
+}
+
+/// Refuses a landing unless each required check is waived, or has a passed receipt among the evidence. The receipts of
+/// the ref's own checks say which blocks add theirs.
 ///
 /// A change of the checks or of a runner voids the intent, so no later step looks again.
 pub(crate) fn check_landing(
@@ -118,13 +145,22 @@ pub(crate) fn check_landing(
     governance: &Governance,
     caller: &ClientIdentityV1,
     proposal: &ProposalV1,
-) -> Result<Vec<Name>, Refusal> {
+) -> Result<Checked, Refusal> {
     let (base, waived) = (proposal.base_optional.as_ref(), &proposal.waived_checks);
     let Some(land) = proposal.payload.land() else {
         ensure(base.is_none() && waived.is_empty(), Refusal::NotSupported)?;
-        return Ok(Vec::new());
+        return Ok(Checked::default());
     };
-    let required = || governance.constitution.checks_of(&land.resource);
+    let (constitution, branch) = (&governance.constitution, &land.resource);
+    let expected = (
+        proposal.expected_boundary_version,
+        proposal.expected_contract_version,
+    );
+    // Without blocks a later rule refuses other versions, as in earlier builds.
+    let is_current = constitution.blocks.is_empty()
+        || expected == constitution.block_versions(&branch.repository);
+    require(is_current, Refusal::StaleScope, Bug::StaleBlockLands)?;
+    let required = || constitution.possible_checks_of(branch);
     ensure(waived.is_sorted_by(|a, b| a < b), Refusal::NotCanonical)?;
     let are_required = waived
         .iter()
@@ -133,21 +169,47 @@ pub(crate) fn check_landing(
     let is_known = base.is_none() && required().next().is_none() || state.knows_base(land, base);
     require(is_known, Refusal::StaleHead, Bug::AnyBaseCounts)?;
 
-    let mut redefined = Vec::new();
-    for check in required().filter(|it| !waived.contains(&it.name)) {
-        let request = CheckRequestV1 {
-            land: land.clone(),
-            base_optional: base.cloned(),
-            definition_digest: check.digest(),
-            pull_request_optional: None,
-        };
-        let job = state.checks.get(&request.job_id());
-        let passed = job.and_then(|it| state.passed_check(it, &caller.subject_id));
-        let passed = passed.filter(|it| proposal.evidence.contains(&it.receipt.evidence_digest()));
-        require(passed.is_some(), Refusal::CheckMissing, Bug::LandsUnchecked)?;
-        if passed.is_some_and(|it| it.is_redefined) && !Bug::RedefinedCheckCounts.planted() {
-            redefined.push(check.name.clone());
-        }
+    let mut checked = Checked::default();
+    checked.demand(
+        state,
+        caller,
+        (proposal, land),
+        constitution.checks_of(branch),
+    )?;
+    for block in constitution.touched_blocks(branch, &checked.signed) {
+        let required = block
+            .checks_of(branch)
+            .filter(|_| !Bug::BlockUnchecked.planted());
+        let checks = checked.demand(state, caller, (proposal, land), required)?;
+        let scope = block.scope_in(&checked.signed);
+        checked.blocks.push(BlockReceiptV1 { scope, checks });
     }
-    Ok(redefined)
+    Ok(checked)
+}
+
+impl Checked {
+    /// Takes the result of each check that is not waived. Returns the digests of their receipts.
+    fn demand<'a>(
+        &mut self,
+        state: &Authority,
+        caller: &ClientIdentityV1,
+        (proposal, land): (&ProposalV1, &LandPayload),
+        checks: impl Iterator<Item = &'a CheckV1>,
+    ) -> Result<Vec<(Name, Digest)>, Refusal> {
+        let mut receipts = Vec::new();
+        for check in checks.filter(|it| !proposal.waived_checks.contains(&it.name)) {
+            let job = state.check_job(land, proposal.base_optional.as_ref(), check);
+            let passed = job.and_then(|it| state.passed_check(it, &caller.subject_id));
+            let passed =
+                passed.filter(|it| proposal.evidence.contains(&it.receipt.evidence_digest()));
+            require(passed.is_some(), Refusal::CheckMissing, Bug::LandsUnchecked)?;
+            let Some(passed) = passed else { continue };
+            if passed.is_redefined && !Bug::RedefinedCheckCounts.planted() {
+                self.redefined.push(check.name.clone());
+            }
+            self.signed.extend_from_slice(&passed.blocks);
+            receipts.push((check.name.clone(), passed.receipt.evidence_digest()));
+        }
+        Ok(receipts)
+    }
 }

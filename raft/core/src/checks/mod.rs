@@ -8,17 +8,20 @@
 //!
 //! The journal does not know which runner works on a job. The first result counts.
 
+mod blocks;
 mod decide;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX};
 use redlatch_types::records::{
-    ActorKind, BaseV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef,
-    LandPayload,
+    ActorKind, BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1,
+    GitRef, LandPayload,
 };
 use redlatch_types::{Envelope, EventId, Refusal, SubjectId};
 
+pub use blocks::KeptReceipt;
+pub(crate) use blocks::{amended, landed};
 pub(crate) use decide::{check_landing, report, request};
 
 use crate::authority::{Authority, Governance};
@@ -62,12 +65,16 @@ pub struct CheckResult {
     /// Whether the commit changes a defining path of the check.
     #[n(3)]
     pub is_redefined: bool,
+    /// What the runner has signed about the blocks. Not encoded if empty.
+    #[n(4)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub blocks: Vec<BlockScopeV1>,
 }
 
 impl Governance {
-    /// The definition that a request names, if the constitution requires it for the request's ref.
+    /// The definition that a request names, if the constitution can require it for the request's ref.
     pub fn requested_check<'a>(&'a self, request: &'a CheckRequestV1) -> Option<&'a CheckV1> {
-        let mut required = self.constitution.checks_of(&request.land.resource);
+        let mut required = self.constitution.possible_checks_of(&request.land.resource);
         required.find(|it| it.digest() == request.definition_digest)
     }
 
@@ -87,6 +94,22 @@ impl Governance {
 }
 
 impl Authority {
+    /// The job for one check of a landing.
+    pub(crate) fn check_job(
+        &self,
+        land: &LandPayload,
+        base: Option<&BaseV1>,
+        check: &CheckV1,
+    ) -> Option<&CheckJob> {
+        let request = CheckRequestV1 {
+            land: land.clone(),
+            base_optional: base.cloned(),
+            definition_digest: check.digest(),
+            pull_request_optional: None,
+        };
+        self.checks.get(&request.job_id())
+    }
+
     /// The definition of a job that needs a runner. `None` if the job has a result, or if no landing could use one.
     pub fn open_check<'a>(&'a self, job: &'a CheckJob) -> Option<&'a CheckV1> {
         let (governance, request) = (self.governance.as_ref()?, &job.request);
@@ -131,7 +154,7 @@ impl Authority {
             repository: land.resource.repository.clone(),
             reference: base.reference.clone(),
         };
-        let mut required = governance.constitution.checks_of(&land.resource);
+        let mut required = governance.constitution.possible_checks_of(&land.resource);
         is_current
             && land.old.0.is_empty()
             && !base.head.0.is_empty()
@@ -184,6 +207,11 @@ pub(crate) fn reported(
                 .check_optional
                 .as_ref()
                 .is_none_or(|it| it.is_redefined),
+            blocks: receipt
+                .check_optional
+                .iter()
+                .flat_map(|it| it.blocks.clone())
+                .collect(),
         });
     }
 }

@@ -13,14 +13,15 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, AutonomyActivationReceiptV1, AutonomyEpochV1, AutonomyGrantV1,
-    ClientIdentityV1, CommitMarkerV1, GrantPayload, HumanKeyV1, KeyPayload, RedScope, ResetPayload,
-    RestoredGrant, SafetyState, SovereignActionIntentV1, SubjectPayload, Tier, grants_digest,
+    ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GrantPayload, HumanKeyV1, KeyPayload,
+    RedScope, ResetPayload, RestoredGrant, SafetyState, SovereignActionIntentV1, SubjectPayload,
+    Tier, grants_digest,
 };
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Refusal, TransactionId};
 
 use super::fence::{Target, check_still_authorised, fence, one_step_per_entry};
 use super::payload::check_payload;
-use super::{Decision, bundled, effects, governance, require, roster};
+use super::{Decision, bundled, effects, governance, require, roster, terms};
 use crate::authority::{
     Authority, EffectStage, Governance, Intent, IntentStage, Transaction, TransactionStage,
 };
@@ -203,15 +204,16 @@ fn changes(
     marker: &CommitMarkerV1,
 ) -> Result<Vec<Event>, Refusal> {
     let now = state.clock.state_time;
+    // M1-L12: the constitution in force approved the next one, and the new record names that decision.
+    let amended = |next| {
+        Event::ConstitutionAmended(Box::new(ConstitutionV1 {
+            old_runtime_approval_digest: transaction.transaction.authority_decision_digest,
+            ..next
+        }))
+    };
     Ok(match &live.intent.payload {
-        ActionPayload::ConstitutionAmend(amend) => {
-            let mut constitution = amend.constitution.clone();
-            // M1-L12: the constitution in force approved this one, and the new record names that
-            // decision.
-            constitution.old_runtime_approval_digest =
-                transaction.transaction.authority_decision_digest;
-            vec![Event::ConstitutionAmended(Box::new(constitution))]
-        }
+        ActionPayload::ConstitutionAmend(amend) => vec![amended(amend.constitution.clone())],
+        ActionPayload::BlockChange(change) => vec![amended(terms::with_block(governance, change)?)],
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),
         ActionPayload::SubjectChange(change) => {
@@ -234,13 +236,11 @@ fn changes(
             vec![Event::RosterChanged(Box::new(next))]
         }
         ActionPayload::VerifierSetChange(verifiers) => {
-            let (roster, mut constitution) =
+            let (roster, constitution) =
                 roster::with_verifiers(governance, verifiers).ok_or(Refusal::KernelFloor)?;
-            constitution.old_runtime_approval_digest =
-                transaction.transaction.authority_decision_digest;
             vec![
                 Event::RosterChanged(Box::new(roster)),
-                Event::ConstitutionAmended(Box::new(constitution)),
+                amended(constitution),
                 Event::QuorumKeyVoided(governance.last_key_epoch),
             ]
         }

@@ -101,7 +101,7 @@ pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &Action
 
 /// Whether the action sets the record of a subject that a check lists as its runner. Its key passes that check.
 pub(super) fn sets_listed_runner(governance: &Governance, payload: &ActionPayload) -> bool {
-    let mut checks = governance.constitution.checks.iter();
+    let mut checks = governance.constitution.all_checks();
     subject_of(governance, payload)
         .is_some_and(|subject| checks.any(|it| it.runners.contains(&subject.subject_id)))
 }

@@ -12,7 +12,7 @@ use redlatch_types::{Digest, MissionId, Refusal, SubjectId};
 
 use super::{Decision, check_scope, governance, require};
 use crate::admit::ClientCommand;
-use crate::authority::Authority;
+use crate::authority::{Authority, Governance};
 use crate::intent_index::is_open;
 use crate::planted::Bug;
 
@@ -36,6 +36,9 @@ pub(crate) trait EnvelopeFields {
     fn delegation(&self) -> Option<Digest> {
         None
     }
+    fn block(&self) -> Option<Digest> {
+        None
+    }
 }
 
 impl EnvelopeFields for ProposalV1 {
@@ -50,6 +53,9 @@ impl EnvelopeFields for ProposalV1 {
     }
     fn delegation(&self) -> Option<Digest> {
         self.delegation_grant_digest_optional
+    }
+    fn block(&self) -> Option<Digest> {
+        self.block_id()
     }
 }
 
@@ -68,12 +74,13 @@ impl EnvelopeFields for ChallengeRequestV1 {
 /// Checks that the payload agrees with everything that the envelope names. Refuses fields that the
 /// journal cannot compare, so that no signed field is ignored.
 fn check_envelope_fields(
+    governance: &Governance,
     envelope: &CausalEnvelopeV1,
     payload: &impl EnvelopeFields,
 ) -> Result<(), Refusal> {
     let incomparable = envelope.capability_id_optional.is_some()
         || envelope.mission_head_id_optional.is_some()
-        || envelope.block_id_optional.is_some()
+        || envelope.block_id_optional.is_some() && governance.constitution.blocks.is_empty()
         || envelope.receipt_id_optional.is_some()
         || envelope.presence_id_optional.is_some();
     if incomparable {
@@ -87,6 +94,7 @@ fn check_envelope_fields(
         && envelope
             .target_digest_optional
             .is_none_or(|named| named == payload.target())
+        && agrees(envelope.block_id_optional, payload.block())
         && agrees(envelope.delegation_id_optional, payload.delegation());
     agree.then_some(()).ok_or(Refusal::CandidateMismatch)
 }
@@ -108,7 +116,7 @@ pub(crate) fn check_client<'a, T: EnvelopeFields>(
         && envelope.issuer == subject.subject_id
         && envelope.actor_kind == subject.actor_kind;
     require(names_itself, Refusal::Unauthorized, Bug::CallerFromTheBody)?;
-    check_envelope_fields(envelope, &command.payload)?;
+    check_envelope_fields(governance, envelope, &command.payload)?;
     let now = state.clock.state_time;
     if envelope.expires_at <= now {
         return Err(Refusal::Expired);

@@ -4,8 +4,7 @@
 use redlatch_types::Refusal;
 use redlatch_types::records::{ActorKind, Effect, SovereignActionIntentV1};
 
-use super::freeze::{BOUNDARY_VERSION, CONTRACT_VERSION};
-use super::require;
+use super::{ensure, governance, require};
 use crate::authority::{Authority, Governance};
 use crate::planted::Bug;
 
@@ -72,11 +71,10 @@ fn check_version_and_head(
     state: &Authority,
     intent: &SovereignActionIntentV1,
 ) -> Result<(), Refusal> {
-    if intent.expected_boundary_version != BOUNDARY_VERSION
-        || intent.expected_contract_version != CONTRACT_VERSION
-    {
-        return Err(Refusal::StaleScope);
-    }
+    ensure(
+        governance(state)?.has_versions_of(intent),
+        Refusal::StaleScope,
+    )?;
     let resource = state.resources.get(&intent.payload.resource().id());
     let version_fits = resource.map_or(0, |r| r.store_version) == intent.expected_store_version;
     let head = resource.and_then(|r| r.head.as_ref());

@@ -78,7 +78,7 @@ impl<'a> Target<'a> {
         let Some(land) = self.intent().and_then(|it| it.payload.land()) else {
             return false;
         };
-        let checks = governance.constitution.checks_of(&land.resource);
+        let checks = governance.constitution.possible_checks_of(&land.resource);
         let mut runners = checks.flat_map(|it| &it.runners);
         runners.any(|it| scopes.contains(&RedScope::Subject(it.clone())))
     }
@@ -108,13 +108,17 @@ impl<'a> Target<'a> {
 }
 
 /// Refuses a positive command on `target` in these cases: a latch or freeze covers it, issuance is
-/// frozen, an earlier effect on its resource must be undone, or its autonomy epoch is not the one
-/// in force.
+/// frozen, an earlier effect on its resource must be undone, or its blocks or its autonomy epoch
+/// are not those in force.
 pub(crate) fn fence(state: &Authority, target: Target<'_>) -> Result<(), Refusal> {
     let governance = governance(state)?;
     let latched = state.pending_latches().any(|latch| {
         let scopes = &latch.receipt.mandate.scopes;
-        target.stopped_by(scopes) || target.has_runner_among(governance, scopes)
+        target.stopped_by(scopes)
+            || target.has_runner_among(governance, scopes)
+            || target
+                .intent()
+                .is_some_and(|it| crate::mission::has_party_among(state, it, scopes))
     });
     require(!latched, Refusal::RedLatched, Bug::LatchUnseen)?;
     let frozen = match &target {
@@ -131,6 +135,7 @@ pub(crate) fn fence(state: &Authority, target: Target<'_>) -> Result<(), Refusal
     };
     require(!frozen, Refusal::Frozen, Bug::FreezeUnseen)?;
     match target.intent() {
+        Some(intent) if !governance.has_versions_of(intent) => Err(Refusal::StaleScope),
         Some(intent)
             if intent.autonomy_epoch != governance.epoch.autonomy_epoch
                 && !Bug::EpochUnfenced.planted() =>

@@ -20,11 +20,6 @@ use crate::planted::Bug;
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
 
-/// Version of every resource's boundary. Nothing in this release changes it.
-pub(super) const BOUNDARY_VERSION: u64 = 1;
-/// Version of every resource's contract. See [`BOUNDARY_VERSION`].
-pub(super) const CONTRACT_VERSION: u64 = 1;
-
 /// Freezes the intent. A latch does not stop this, because frozen bytes permit nothing. If it did,
 /// no subject could propose the reset that ends a freeze.
 pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> Decision {
@@ -44,8 +39,8 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     check_money(governance, &proposal.payload)?;
     let classified = with_authority(state, governance, subject, proposal, classified)?;
     crate::gates::check_landing(state, governance, proposal)?;
-    let redefined_checks = check_landing(state, governance, subject, proposal)?;
-    let classified = match redefined_checks.is_empty() && proposal.waived_checks.is_empty() {
+    let checked = check_landing(state, governance, subject, proposal)?;
+    let classified = match checked.redefined.is_empty() && proposal.waived_checks.is_empty() {
         true => classified,
         false => Classification {
             variant: AuthorityVariant::Human,
@@ -60,7 +55,8 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     check_proposal(state, subject, proposal)?;
     check_quota(state, &subject.subject_id)?;
     let intent = SovereignActionIntentV1 {
-        redefined_checks,
+        redefined_checks: checked.redefined,
+        blocks: checked.blocks,
         ..build_intent(state, governance, subject, command, &classified, grant)
     };
     effects::check(state, governance, &intent)?;
@@ -246,8 +242,7 @@ fn build_intent(
     classified: &Classification,
     grant: Option<&AutonomyGrantV1>,
 ) -> SovereignActionIntentV1 {
-    let proposal = &command.payload;
-    let event_id = command.envelope.record().event_id;
+    let (proposal, event_id) = (&command.payload, command.envelope.record().event_id);
     let candidate = proposal.payload.candidate_digest();
     let risk_scope = Digest::of(&(classified.risk, proposal.payload.resource()).to_canonical());
     // The journal keeps each grant under its id, which is its digest.
@@ -305,6 +300,7 @@ fn build_intent(
         base_optional: proposal.base_optional.clone(),
         waived_checks: proposal.waived_checks.clone(),
         redefined_checks: Vec::new(),
+        blocks: Vec::new(),
         pull_request_optional: proposal.pull_request_optional.clone(),
     }
 }

@@ -5,10 +5,11 @@
 //! feature level of their fields this build must not write one either.
 
 use redlatch_types::Refusal;
-use redlatch_types::limits::{CALL_LEVEL, CHECK_LEVEL, FORGE_LEVEL};
+use redlatch_types::limits::{CALL_LEVEL, CHECK_LEVEL, FORGE_LEVEL, RUN_LEVEL};
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, ConstitutionV1, GenesisV1, GrantPayload, HumanKeyV1,
-    KeyPayload, MissionActV1, ProposalV1, RollbackPlan, RootActV1, RosterV1, RunnerEvidence,
+    ActionPayload, AutonomyGrantV1, ConstitutionV1, ContractV1, GenesisV1, GrantPayload,
+    HumanKeyV1, KeyPayload, MissionActV1, ProposalV1, RollbackPlan, RootActV1, RosterV1,
+    RunnerEvidence,
 };
 
 use crate::admit::Command;
@@ -38,6 +39,8 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
 /// this module does not check the command.
 fn first_level(command: &Command) -> Option<u64> {
     match command {
+        Command::Mission(it) if is_of_run_level(&it.payload.act) => Some(RUN_LEVEL),
+        Command::VerifyMission(it) if has_terms(&it.record.contract) => Some(RUN_LEVEL),
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => {
             Some(MISSION_LEVEL)
         }
@@ -97,7 +100,7 @@ fn is_of_check_level(command: &Command) -> bool {
         let proposal = &freeze.payload;
         return proposal.base_optional.is_some()
             || !proposal.waived_checks.is_empty()
-            || matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.checks.is_empty());
+            || matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.checks.is_empty() || !it.constitution.blocks.is_empty());
     }
     if let Command::VerifyMission(reading) = command {
         return matches!(reading.record.evidence, RunnerEvidence::Failure(_))
@@ -106,6 +109,16 @@ fn is_of_check_level(command: &Command) -> bool {
     matches!(command, Command::Mission(it) if matches!(it.payload.act, MissionActV1::GiveUp(_)))
         || matches!(command, Command::AuthorizePolicy(it)
             if it.receipts.iter().any(|it| it.record().check_optional.is_some()))
+}
+
+fn is_of_run_level(act: &MissionActV1) -> bool {
+    matches!(act, MissionActV1::Run(..) | MissionActV1::Note(_))
+        || matches!(act, MissionActV1::New(brief) if brief.steps.iter().any(has_terms))
+        || matches!(act, MissionActV1::Branch(it) if it.kind.is_of_runs() || has_terms(&it.contract))
+}
+
+fn has_terms(contract: &ContractV1) -> bool {
+    contract.task_optional.is_some() || !contract.terms.is_empty()
 }
 
 fn is_of_forge_level(proposal: &ProposalV1) -> bool {
@@ -166,6 +179,7 @@ fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
         | ActionPayload::ExternalEffect(..)
         | ActionPayload::Call(..)
         | ActionPayload::AdoptHead(..)
+        | ActionPayload::BlockChange(..)
         | ActionPayload::ResolveEffect(..) => None,
     }
 }
@@ -182,14 +196,17 @@ fn has_later_approval(command: &Command) -> bool {
 }
 
 /// Whether builds of the genesis' feature level can read it. No genesis has admissions, because
-/// the parties of a founding have certificates.
+/// the parties of a founding have certificates. It has no blocks either, because persons ratify each one.
 pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
     let has_admissions = genesis.roster.has_admissions()
         || genesis
             .subjects
             .iter()
             .any(|it| it.admission_optional.is_some());
-    if has_admissions || genesis.grants.iter().any(is_later_grant) {
+    if has_admissions
+        || !genesis.constitution.blocks.is_empty()
+        || genesis.grants.iter().any(is_later_grant)
+    {
         return false;
     }
     if genesis.feature_level < CHECK_LEVEL && !genesis.constitution.checks.is_empty() {

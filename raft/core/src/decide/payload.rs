@@ -51,6 +51,7 @@ pub(super) fn check_payload(
                     ..OrganismAfter::unchanged(governance)
                 })
         }
+        ActionPayload::BlockChange(it) => return terms::with_block(governance, it).map(drop),
         ActionPayload::ModeActivate(mode) => return check_mode_change(governance, mode),
         ActionPayload::GrantChange(change) => {
             return check_grant_change(state, governance, proposer, change);

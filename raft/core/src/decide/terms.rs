@@ -7,10 +7,10 @@ use redlatch_types::limits::{
     CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, POLICY_CLAUSES_MAX, SCOPES_MAX,
 };
 use redlatch_types::records::{
-    AttestationClass, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, Mode, OrganismKind,
-    PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
+    AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1,
+    Mode, OrganismKind, PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
 };
-use redlatch_types::{Canonical, Digest};
+use redlatch_types::{Canonical, Digest, Refusal};
 
 use super::relying_parties;
 use crate::authority::Governance;
@@ -73,7 +73,7 @@ pub(super) fn constitution_holds(
         && constitution.policy_clauses.iter().all(clause_holds)
         && constitution.mission_refs.len() <= SCOPES_MAX
         && constitution.reserved_resources.len() <= SCOPES_MAX
-        && checks_hold(&constitution.checks)
+        && checks_hold(&Vec::from_iter(constitution.all_checks()))
         && protections_hold(&constitution.protections)
 }
 
@@ -89,7 +89,7 @@ fn clause_holds(clause: &PolicyClauseV1) -> bool {
 }
 
 /// Whether the checks are valid, few enough, and each has a name of its own in its repository.
-fn checks_hold(checks: &[CheckV1]) -> bool {
+fn checks_hold(checks: &[&CheckV1]) -> bool {
     checks.len() <= CHECKS_MAX
         && checks.iter().all(|check| {
             let siblings = || checks.iter().filter(|it| it.repository == check.repository);
@@ -114,6 +114,7 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
         && (next.previous_constitution_digest == current.digest() || Bug::AmendmentOfAnother.planted())
         // The journal fills in the decision that was made under the constitution in force.
         && next.old_runtime_approval_digest == Digest::ZERO
+        && (next.blocks == current.blocks || Bug::AmendmentChangesBlocks.planted())
         && next.allowed_autonomy_modes.contains(&Mode::HumanGated)
         && next
             .allowed_autonomy_modes
@@ -121,6 +122,25 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
         && (constitution_holds(next, &governance.kernel, &governance.roster)
             || Bug::FloorsLowered.planted())
         && relying_parties_hold(governance, next)
+}
+
+/// The constitution after a change of a block, if it keeps the floors.
+pub(super) fn with_block(
+    governance: &Governance,
+    change: &BlockPayload,
+) -> Result<ConstitutionV1, Refusal> {
+    let next = governance
+        .constitution
+        .after_block_change(change)
+        .map_err(|fault| match fault {
+            BadBlock::Paths | BadBlock::Checks => Refusal::KernelFloor,
+            BadBlock::Versions => Refusal::StaleScope,
+            BadBlock::Unchanged | BadBlock::Unknown => Refusal::WrongState,
+            BadBlock::Size => Refusal::LimitExceeded,
+        })?;
+    constitution_holds(&next, &governance.kernel, &governance.roster)
+        .then_some(next)
+        .ok_or(Refusal::KernelFloor)
 }
 
 /// Whether the relying parties of `next` are sound. Origins that earlier builds have accepted may

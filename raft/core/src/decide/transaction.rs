@@ -298,6 +298,7 @@ fn marker_of(
         authorization_snapshot: snapshot(state, governance),
         effect_deadline: now.max(live.intent.payload.activates_at())
             + live.intent.effect_deadline_ms,
+        blocks: live.intent.blocks.clone(),
     }
 }
 

@@ -9,12 +9,12 @@
 use redlatch_types::event::Event;
 use redlatch_types::records::{
     BranchKind, FrozenContractV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1,
-    ProofMethod, RollbackOrderV1, StepPhase,
+    ProofMethod, RollbackOrderV1, StepPhase, StepTermsV1,
 };
 use redlatch_types::{MissionNumber, Name, TransactionId};
 
 use super::decide::check_may_step;
-use super::{Mission, heads, is_in_flight, mission_of};
+use super::{Mission, heads, is_in_flight, mission_of, work};
 use crate::authority::{Authority, EffectStage, TransactionStage};
 use crate::planted::Bug;
 
@@ -92,10 +92,12 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
         && !Bug::SlotTakenTwice.planted()
     {
         let mission = missions.live.get(&number)?;
-        if let Some(change) = repetition(mission) {
+        if let Some(change) = work::settlement(state, number).or_else(|| repetition(mission)) {
             return Some(follows(number, mission.head, change));
         }
-        let change = next_step(state, mission)?;
+        let Some(change) = next_step(state, mission) else {
+            return work::next_start(state, number).map(|it| follows(number, mission.head, it));
+        };
         return may_step(number, mission).then(|| follows(number, mission.head, change));
     }
     let queued = missions.queue.iter();
@@ -185,6 +187,7 @@ fn undone(state: &Authority, order: &RollbackOrderV1) -> Option<Vec<Event>> {
                 phase: StepPhase::Work,
                 method: ProofMethod::Judgement,
                 landing_optional: None,
+                terms: StepTermsV1::default(),
             },
             amount: 0,
         };

@@ -9,7 +9,9 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
-use super::{Claim, Delivery, Mission, Position, Readiness, delivery, mission_of, step_key};
+use super::{
+    Claim, Delivery, Mission, Position, Readiness, Work, delivery, mission_of, step_key, work,
+};
 use crate::authority::Authority;
 use crate::evolve::{end_intent, raise_counter, store_first_outcome};
 use crate::planted::Bug;
@@ -31,6 +33,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
         MissionBasis::Journal | MissionBasis::Reading(_) => {}
     }
     delivery::follow(state, event);
+    work::follow(state, event);
     if event.change.is_positive() {
         state.stepped.insert(step_key(number));
     }
@@ -69,6 +72,8 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
         | MissionChange::Assigned(..)
         | MissionChange::Failed(..)
         | MissionChange::Repeated(..)
+        | MissionChange::Run(..)
+        | MissionChange::Noted
         | MissionChange::Closed(..) => {}
     }
     if let Some(mission) = missions.live.get_mut(&number) {
@@ -78,6 +83,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
             mission.used.insert(reading.contract.place.clone());
         }
     }
+    work::start_clocks(state, number);
 }
 
 fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
@@ -97,6 +103,7 @@ fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
         used: BTreeSet::new(),
         proposer: proposer.clone(),
         delivery: Delivery::default(),
+        work: Work::default(),
     }
 }
 
@@ -162,7 +169,11 @@ fn change(mission: &mut Mission, change: &MissionChange) {
         MissionChange::BranchParked(number) => {
             end_branch(mission, *number, None);
         }
-        MissionChange::Drafted(_) | MissionChange::BranchJoined(_) | MissionChange::Closed(_) => {}
+        MissionChange::Drafted(_)
+        | MissionChange::BranchJoined(_)
+        | MissionChange::Closed(_)
+        | MissionChange::Run(..)
+        | MissionChange::Noted => {}
     }
 }
 
@@ -272,10 +283,7 @@ fn proof_voided(mission: &mut Mission, intent: &IntentDigest) {
     }
     for position in &mut mission.path {
         if position.branch.is_none() || position.landing == Some(*intent) {
-            *position = Position {
-                heads: position.heads,
-                ..Position::new(position.branch, position.attempt + 1)
-            };
+            position.restart();
         }
     }
 }

@@ -18,6 +18,7 @@
 //! - `derived` finds what follows from the state without a command.
 //! - `evolve` applies the events.
 //! - `next` says what a mission waits for.
+//! - `work` has the runs, panels and deadlines of steps that run by themselves.
 //!
 //! A mission that ended leaves the state. Its leaves remain, and operators export them as records
 //! for people. The state only counts these records.
@@ -27,6 +28,7 @@ mod delivery;
 mod derived;
 mod evolve;
 mod next;
+mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,6 +46,8 @@ pub use delivery::{Delivery, PassedStep};
 pub(crate) use derived::{consequences, due};
 pub(crate) use evolve::{changed, intent_frozen, records_confirmed};
 pub use next::NextAct;
+pub(crate) use work::has_party_among;
+pub use work::{Duty, Panel, PanelStage, PositionId, Progress, Run, Work};
 
 use crate::authority::{Authority, IntentStage};
 use crate::decide::transaction::holds;
@@ -73,6 +77,9 @@ pub struct Missions {
     /// journal that was never recovered.
     #[n(5)]
     pub skipped: Option<u64>,
+    /// The event with the approved carry-forward that the next mission receives when it opens.
+    #[n(6)]
+    pub carried: Option<(MissionNumber, u64)>,
 }
 
 impl Missions {
@@ -142,6 +149,10 @@ pub struct Mission {
     #[n(14)]
     #[cbor(skip_if = "Delivery::is_empty")]
     pub delivery: Delivery,
+    /// Its runs, panels and deadlines. Not encoded if empty.
+    #[n(15)]
+    #[cbor(skip_if = "Work::is_empty")]
+    pub work: Work,
 }
 
 /// A readiness record that the journal has stored.
@@ -207,6 +218,14 @@ impl Position {
             failure: None,
         }
     }
+
+    /// Begins the next attempt, also while a branch interrupts the position.
+    fn restart(&mut self) {
+        *self = Position {
+            heads: self.heads,
+            ..Position::new(self.branch, self.attempt + 1)
+        };
+    }
 }
 
 impl Mission {
@@ -224,10 +243,7 @@ impl Mission {
     /// The contract of the current position. `None` if the mission has nothing to prove now: it
     /// waits for its confirmation or for the slot, or all steps are proven.
     pub fn current_contract(&self) -> Option<&FrozenContractV1> {
-        match self.path.last()?.branch {
-            Some(number) => self.branches.get(&number).map(|it| &it.contract),
-            None => self.scope.steps.get(self.current_step()?),
-        }
+        self.contract_at(self.path.last()?)
     }
 
     /// Digest of what a person is asked before this decision. `None` if there is no such question.

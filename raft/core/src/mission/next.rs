@@ -1,7 +1,7 @@
 //! What a mission waits for. This follows from the state and decides nothing.
 
 use redlatch_types::MissionNumber;
-use redlatch_types::records::{BranchKind, ProofMethod};
+use redlatch_types::records::ProofMethod;
 
 use super::{Mission, Missions, Position};
 use crate::authority::Authority;
@@ -30,6 +30,12 @@ pub enum NextAct {
     Resolve,
     /// The agent completes the mission.
     Complete,
+    /// A panel answers.
+    Panel,
+    /// A worker, the runners and a reviewer make the landing.
+    Run,
+    /// Workers report that their checkouts and processes are gone.
+    Clean,
 }
 
 impl NextAct {
@@ -46,6 +52,9 @@ impl NextAct {
             NextAct::Advance => "advance",
             NextAct::Resolve => "resolve",
             NextAct::Complete => "complete",
+            NextAct::Panel => "panel",
+            NextAct::Run => "run",
+            NextAct::Clean => "clean",
         }
     }
 }
@@ -67,6 +76,7 @@ fn at_work(mission: &Mission) -> NextAct {
     let position = mission.path.last();
     let Some((position, contract)) = position.zip(mission.current_contract()) else {
         return match mission.branches.is_empty() {
+            true if !mission.work.uncleaned.is_empty() => NextAct::Clean,
             true => NextAct::Complete,
             false => NextAct::Resolve,
         };
@@ -74,7 +84,11 @@ fn at_work(mission: &Mission) -> NextAct {
     if mission.may_leave(position) {
         return NextAct::Advance;
     }
+    if mission.awaited_panel().is_some() {
+        return NextAct::Panel;
+    }
     match contract.method {
+        ProofMethod::Landing if contract.terms.work_optional.is_some() => NextAct::Run,
         ProofMethod::Landing => NextAct::Land,
         ProofMethod::Judgement if needs_new_claim(mission, position) => NextAct::Claim,
         ProofMethod::Judgement => NextAct::Judge,
@@ -88,11 +102,11 @@ fn at_work(mission: &Mission) -> NextAct {
 }
 
 /// Whether the agent must say what has changed before a person judges again. A new attempt starts
-/// after a person's no, or if a ref moved. The agent cannot claim anything about an undone landing.
+/// after a person's no, or if a ref moved. The agent cannot claim anything in a branch of the journal.
 fn needs_new_claim(mission: &Mission, position: &Position) -> bool {
     let branch = position.branch.and_then(|it| mission.branches.get(&it));
-    let is_undone = branch.is_some_and(|it| it.kind == BranchKind::Undone);
-    position.attempt > 1 && position.claim.is_none() && !is_undone
+    let is_by_journal = branch.is_some_and(|it| it.kind.is_by_journal());
+    position.attempt > 1 && position.claim.is_none() && !is_by_journal
 }
 
 fn outside_slot(

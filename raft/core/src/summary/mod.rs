@@ -5,12 +5,13 @@
 //! lists every term that the action would put into force, so that a person approves what they have
 //! read and not a digest.
 
+mod checks;
 mod terms;
 
 use std::fmt::Write;
 
 use redlatch_types::records::{
-    ActionPayload, AdmissionV1, GrantPayload, KeyPayload, RootActV1, RosterPayload,
+    ActionPayload, AdmissionV1, BlockPayload, GrantPayload, KeyPayload, RootActV1, RosterPayload,
     SovereignActionIntentV1, SubjectPayload,
 };
 use redlatch_types::time::rfc3339;
@@ -44,6 +45,9 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
             "pull request",
             &format!("{} at {}", request.number, head(&request.head)),
         );
+    }
+    for it in &intent.blocks {
+        line("block", &checks::block_receipt(it));
     }
     for name in &intent.waived_checks {
         line("WAIVED check", name);
@@ -105,6 +109,7 @@ pub fn what(payload: &ActionPayload) -> String {
             KeyPayload::Rotate(old, key) => format!("replace key {old} of {}", key.subject_id),
             KeyPayload::Revoke(old) => format!("revoke key {old}"),
         },
+        ActionPayload::BlockChange(change) => block_change(change),
         ActionPayload::RosterChange(change) => roster_change(change),
         ActionPayload::VerifierSetChange(verifiers) => {
             let names: Vec<String> = verifiers
@@ -143,6 +148,15 @@ pub fn what(payload: &ActionPayload) -> String {
             payload.swap().map_or_else(String::new, |(old, new)| {
                 format!("from {} to {}", head(old), head(new))
             })
+        }
+    }
+}
+
+fn block_change(change: &BlockPayload) -> String {
+    match change {
+        BlockPayload::Ratify(it) => format!("ratify block {} of {}", it.name, it.branch.repository),
+        BlockPayload::Archive(repository, name) => {
+            format!("archive block {name} of {repository}, and REMOVE its checks")
         }
     }
 }

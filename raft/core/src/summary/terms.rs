@@ -6,7 +6,7 @@
 use std::fmt::Display;
 
 use redlatch_types::records::{
-    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, CallV1, CheckV1,
+    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, BlockPayload, CallV1,
     ClientIdentityV1, ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1,
     KeyPayload, ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, ProtectionV1,
     RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1,
@@ -16,8 +16,10 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
 
+use super::checks::{block, check};
+
 /// A term: its name and its value.
-type Term = (&'static str, String);
+pub(super) type Term = (&'static str, String);
 
 /// The terms of `payload`, in the order of its record. Empty if the first lines of the summary
 /// already say everything.
@@ -48,6 +50,10 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
             RosterPayload::Promote(_) | RosterPayload::Remove(_) => Vec::new(),
         },
         ActionPayload::VerifierSetChange(set) => set.iter().flat_map(verifier).collect(),
+        ActionPayload::BlockChange(change) => match &**change {
+            BlockPayload::Ratify(it) => block(it),
+            BlockPayload::Archive(..) => Vec::new(),
+        },
         ActionPayload::Call(it) => call(&it.call),
         ActionPayload::Land(_)
         | ActionPayload::ReleasePromote(_)
@@ -83,6 +89,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         checks,
         protections,
         reserved_resources,
+        blocks,
     } = it;
     let ends = expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339);
     let mut terms = vec![
@@ -116,6 +123,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     }
     terms.extend(checks.iter().flat_map(check));
     terms.extend(protections.iter().flat_map(protection));
+    terms.extend(blocks.iter().flat_map(block));
     terms
 }
 
@@ -162,26 +170,6 @@ fn protection(it: &ProtectionV1) -> Vec<Term> {
                 "refused"
             },
         ),
-    ]
-}
-
-fn check(it: &CheckV1) -> Vec<Term> {
-    let CheckV1 {
-        repository,
-        name,
-        ref_prefixes,
-        command,
-        time_limit_seconds,
-        runners,
-        defining_paths,
-    } = it;
-    vec![
-        term("check", format!("{name} in {repository}")),
-        term("  for refs", list(ref_prefixes)),
-        term("  command", command),
-        term("  seconds", time_limit_seconds),
-        term("  runners", list(runners)),
-        term("  defined by", list(defining_paths)),
     ]
 }
 
@@ -736,7 +724,7 @@ fn party(role: &'static str, it: &PinnedParty) -> Vec<Term> {
     terms
 }
 
-fn term(name: &'static str, value: impl Display) -> Term {
+pub(super) fn term(name: &'static str, value: impl Display) -> Term {
     (name, value.to_string())
 }
 

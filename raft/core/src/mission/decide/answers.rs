@@ -4,8 +4,8 @@
 //! They confirm scope and acceptance, and decide nothing else.
 
 use redlatch_types::records::{
-    ActionClass, MissionAnswerV1, MissionBasis, MissionChange, MissionDecision, MissionDisposition,
-    ProofMethod, StepPhase, Text,
+    ActionClass, BranchKind, MissionAnswerV1, MissionBasis, MissionChange, MissionDecision,
+    MissionDisposition, ProofMethod, StepPhase, Text,
 };
 use redlatch_types::{Refusal, SubjectId};
 
@@ -131,7 +131,10 @@ fn check_judge(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal
     let (position, contract) = live.current()?;
     let is_judged = contract.method == ProofMethod::Judgement;
     ensure(is_judged, Refusal::WrongState)?;
-    live.check_not_claimant(position, person)?;
+    // The journal's question judges no work.
+    if live.mission.kind_at(position) != Some(BranchKind::Stalled) {
+        live.check_not_claimant(position, person)?;
+    }
     match contract.phase {
         StepPhase::Acceptance => check_confirmer(live, person),
         StepPhase::Readiness | StepPhase::Work | StepPhase::Reset => check_founder(live, person),

@@ -7,7 +7,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, Refusal};
 
-use super::{LiveMission, ensure};
+use super::{LiveMission, ensure, runs};
 use crate::mission::heads;
 use crate::planted::Bug;
 
@@ -49,16 +49,20 @@ fn check(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
     let is_complete = contract.check(&live.mission.scope.places).is_ok();
     ensure(is_complete, Refusal::Incomplete)?;
     let asks_a_person = match branch.kind {
-        BranchKind::Consent | BranchKind::Spending | BranchKind::Judgement => true,
-        BranchKind::Issue | BranchKind::ToolGap => false,
-        BranchKind::Undone => return Err(Refusal::Unauthorized),
+        BranchKind::Consent
+        | BranchKind::Spending
+        | BranchKind::Judgement
+        | BranchKind::CarryForward => true,
+        BranchKind::Issue | BranchKind::ToolGap | BranchKind::Delegation => false,
+        BranchKind::Undone | BranchKind::Stalled => return Err(Refusal::Unauthorized),
     };
     let is_judged = contract.method == ProofMethod::Judgement;
     let fits = contract.phase == StepPhase::Work
         && (!asks_a_person || is_judged)
         && !(branch.kind == BranchKind::ToolGap && is_judged)
         && (branch.kind == BranchKind::Spending) == (branch.amount > 0);
-    ensure(fits, Refusal::Incomplete)
+    ensure(fits, Refusal::Incomplete)?;
+    runs::check_branch(live, branch)
 }
 
 /// The heads at which a branch interrupts the work. Refuses one more level of nesting than allowed.

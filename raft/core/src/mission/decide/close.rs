@@ -24,6 +24,11 @@ pub(super) fn complete(
     require(is_free, Refusal::MissionBlocked, Bug::ClosesOverBranches)?;
     let is_proven = mission.current_step().is_none() && mission.stale_step().is_none();
     require(is_proven, Refusal::NotProven, Bug::ClosesUnproven)?;
+    require(
+        mission.work.uncleaned.is_empty(),
+        Refusal::NotProven,
+        Bug::ClosesUncleaned,
+    )?;
     check_may_step(live.state, live.number, &mission.agent)?;
     closed(live, MissionDisposition::Complete, carry_forward)
 }

@@ -7,7 +7,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Refusal, SubjectId};
 
-use super::{LiveMission, check_worker, ensure};
+use super::{LiveMission, check_worker, ensure, runs};
 use crate::authority::Authority;
 use crate::mission::Missions;
 
@@ -29,6 +29,10 @@ pub(super) fn draft(
     let has_room = live < MISSIONS_LIVE_MAX && drafts < MISSION_DRAFTS_PER_SUBJECT_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     check_worker(governance, &brief.agent)?;
+    brief
+        .steps
+        .iter()
+        .try_for_each(|it| runs::check_terms(governance, &it.terms))?;
     // The mission could otherwise never start.
     let mut contacts = brief.contacts.iter();
     let can_confirm = contacts.all(|it| governance.enrolled(it).is_some());

@@ -1,7 +1,7 @@
 //! Checks what agents, runners and persons sign about missions.
 //!
 //! There is one file per family: `intake` before a mission opens, `proof` for claims and evidence,
-//! `branches`, `answers` of persons, `close`, and `records` of ended missions. Recording something
+//! `branches`, `runs`, `panels`, `answers` of persons, `close`, and `records` of ended missions. Recording something
 //! is never fenced. Only the steps of a mission are: it opens, advances and completes only if no
 //! RED stops it.
 
@@ -9,8 +9,10 @@ mod answers;
 mod branches;
 mod close;
 mod intake;
+mod panels;
 mod proof;
 mod records;
+mod runs;
 
 pub(crate) use answers::answer;
 pub(crate) use proof::verify;
@@ -18,8 +20,9 @@ pub(crate) use proof::verify;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{CHECK_LEVEL, MISSION_BYTES_MAX, MISSION_EVENTS_MAX, MISSION_LEVEL};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, ClientIdentityV1, FrozenContractV1, MissionActV1, MissionBasis,
-    MissionChange, MissionCommandV1, MissionEventV1, ProposalV1, SovereignActionIntentV1,
+    ActionPayload, ActorKind, BranchKind, ClientIdentityV1, FrozenContractV1, MissionActV1,
+    MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, ProposalV1,
+    SovereignActionIntentV1,
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -72,10 +75,15 @@ impl<'a> LiveMission<'a> {
     }
 
     /// The current position and its contract. Refuses a mission that has nothing to prove, and a
-    /// position that is proven already. Before the mission opens, it proves only its readiness.
+    /// position that is proven, stalled or waits for its panel. Before the mission opens, it proves only its readiness.
     fn current(&self) -> Result<(&'a Position, &'a FrozenContractV1), Refusal> {
-        let position = self.mission.path.last();
-        let position = position.filter(|it| it.proof.is_none());
+        let is_stalled = self
+            .mission
+            .current_progress()
+            .is_some_and(|it| it.stall.is_some());
+        let position = self.mission.path.last().filter(|_| !is_stalled);
+        let position =
+            position.filter(|it| it.proof.is_none() && self.mission.awaited_panel().is_none());
         position
             .zip(self.mission.current_contract())
             .ok_or(Refusal::WrongState)
@@ -92,7 +100,11 @@ impl<'a> LiveMission<'a> {
     /// of one person count as one.
     fn check_not_claimant(&self, position: &Position, verifier: &SubjectId) -> Result<(), Refusal> {
         let claimant = position.claim.as_ref().map(|it| &it.by);
-        let mut workers = claimant.into_iter().chain([&self.mission.agent]);
+        let agents = claimant
+            .into_iter()
+            .chain([&self.mission.agent])
+            .chain(&self.mission.work.principal);
+        let mut workers = agents.chain(self.mission.workers());
         let works = workers.any(|it| self.person_of(it) == verifier);
         require(!works, Refusal::SelfAuthorization, Bug::ClaimantVerifies)
     }
@@ -119,6 +131,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
     let is_short = command.payload_bytes.0.len() <= MISSION_BYTES_MAX;
     ensure(is_short, Refusal::LimitExceeded)?;
     let request = &command.payload;
+    let basis = || MissionBasis::Command(origination(command, &subject.subject_id));
     let live = || live_for(state, request, subject);
     let change = match &request.act {
         MissionActV1::New(brief) => intake::draft(state, request, brief, subject)?,
@@ -132,37 +145,53 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
         MissionActV1::Complete(carry_forward) => close::complete(&live()?, carry_forward)?,
         MissionActV1::Cancel => close::cancel(&live()?)?,
         MissionActV1::GiveUp(reason) => close::give_up(&live()?, reason)?,
+        MissionActV1::Note(_) => live().map(|_| MissionChange::Noted)?,
+        MissionActV1::Run(id, act) => {
+            ensure(request.head == 0, Refusal::NotCanonical)?;
+            let head = state.mission(request.mission).map_or(0, |it| it.head);
+            let live = LiveMission::at(state, request.mission, head)?;
+            let change = runs::act(&live, &subject.subject_id, id, act)?;
+            return Ok(recorded(request.mission, head, change, basis()));
+        }
         MissionActV1::Record(count) => return records::confirm(state, command, subject, *count),
     };
-    let basis = MissionBasis::Command(origination(command, &subject.subject_id));
-    Ok(recorded(request.mission, request.head, change, basis))
+    Ok(recorded(request.mission, request.head, change, basis()))
 }
 
 /// The mission of a command. Only its agent acts on it. Founders and operators may also
 /// give the work to another agent, because an agent may be gone. The proposer may cancel a draft.
+/// While workers act for an agent, that agent may still write notes, delegate and give up.
 fn live_for<'a>(
     state: &'a Authority,
     request: &MissionCommandV1,
     subject: &ClientIdentityV1,
 ) -> Result<LiveMission<'a>, Refusal> {
     let live = LiveMission::at(state, request.mission, request.head)?;
+    let is_principal = live.mission.work.principal.as_ref() == Some(&subject.subject_id);
     let may_act = live.mission.agent == subject.subject_id
-        || match request.act {
+        || match &request.act {
             MissionActV1::Assign(_) => {
                 subject.actor_kind == ActorKind::Operator
                     || (subject.actor_kind == ActorKind::Human
                         && answers::is_founder(&live, subject.person()))
             }
             MissionActV1::Cancel => live.mission.proposer == subject.subject_id,
+            MissionActV1::Note(_) | MissionActV1::GiveUp(_) => is_principal,
+            MissionActV1::Branch(branch) => {
+                is_principal
+                    && matches!(
+                        branch.kind,
+                        BranchKind::Delegation | BranchKind::CarryForward
+                    )
+            }
             MissionActV1::New(..)
             | MissionActV1::Ready(..)
             | MissionActV1::Claim(..)
-            | MissionActV1::Branch(..)
             | MissionActV1::Enter(..)
             | MissionActV1::Park(..)
             | MissionActV1::Spend(..)
             | MissionActV1::Complete(..)
-            | MissionActV1::GiveUp(..)
+            | MissionActV1::Run(..)
             | MissionActV1::Record(..) => false,
         };
     require(may_act, Refusal::Unauthorized, Bug::MissionOfAnybody)?;
@@ -216,16 +245,33 @@ fn assign(
         check_no_red(live)?;
     }
     check_worker(live.governance, agent)?;
+    // A worker must not release the mission from its principal, and only confirmed workers make a landing.
+    let is_by_worker = live.mission.is_unattended() && live.mission.agent == caller.subject_id;
+    let is_confirmed = live
+        .mission
+        .current_work()
+        .is_none_or(|it| it.workers.contains(agent));
+    ensure(is_confirmed && !is_by_worker, Refusal::Unauthorized)?;
     ensure(live.mission.agent != *agent, Refusal::WrongState)?;
     Ok(MissionChange::Assigned(agent.clone()))
 }
 
 /// Refuses an act of a mission that a RED or a freeze stops.
 fn check_no_red(live: &LiveMission<'_>) -> Result<(), Refusal> {
-    fence(
-        live.state,
-        Target::Mission(&live.number.id(), &live.mission.agent),
-    )
+    check_no_red_on(live.state, live.number, &live.mission.agent)
+}
+
+/// Refuses if a RED or a freeze stops the mission, this subject, or the agent for which the mission's workers act.
+pub(super) fn check_no_red_on(
+    state: &Authority,
+    number: MissionNumber,
+    subject: &SubjectId,
+) -> Result<(), Refusal> {
+    let principal = state
+        .mission(number)
+        .and_then(|it| it.work.principal.as_ref());
+    let mut subjects = [subject].into_iter().chain(principal);
+    subjects.try_for_each(|it| fence(state, Target::Mission(&number.id(), it)))
 }
 
 /// Refuses a landing if a RED stops a mission of its proposer that lands on this ref.
@@ -241,8 +287,9 @@ fn check_missions_of(
         let live = LiveMission::at(state, *number, mission.head)?;
         let branches = mission.branches.values().map(|it| &it.contract);
         let mut contracts = mission.scope.steps.iter().chain(branches);
+        let mut agents = mission.work.principal.iter().chain([&mission.agent]);
         if live.governance.feature_level >= CHECK_LEVEL
-            && live.person_of(&mission.agent) == live.person_of(proposer)
+            && agents.any(|it| live.person_of(it) == live.person_of(proposer))
             && contracts.any(|it| it.landing_optional == Some(land.resource.id()))
         {
             check_no_red(&live)?;
@@ -265,7 +312,7 @@ pub(super) fn check_not_stopped(
     agent: &SubjectId,
 ) -> Result<(), Refusal> {
     if !Bug::MissionIgnoresRed.planted() {
-        fence(state, Target::Mission(&number.id(), agent))?;
+        check_no_red_on(state, number, agent)?;
     }
     check_stop_path(state)
 }
@@ -303,6 +350,9 @@ pub(crate) fn check_proposal(
     let resource = proposal.payload.resource();
     let Some(id) = &proposal.mission_id_optional else {
         check_missions_of(state, &caller.subject_id, &proposal.payload)?;
+        if let Some(land) = proposal.payload.land() {
+            runs::check_no_worker(state, &caller.subject_id, land)?;
+        }
         let mut reserved = governance.constitution.mission_refs.iter();
         let needs_mission =
             proposal.payload.land().is_some() && reserved.any(|it| resource.covered_by(it));
@@ -315,9 +365,10 @@ pub(crate) fn check_proposal(
     // A mission that only proves its readiness changes nothing yet.
     ensure(live.has_slot(), Refusal::WrongState)?;
     let (position, contract) = live.current()?;
-    if proposal.payload.land().is_some() {
+    if let Some(land) = proposal.payload.land() {
         let is_current = contract.landing_optional == Some(resource.id());
         ensure(is_current, Refusal::StaleScope)?;
+        runs::check_landing(mission, land, &proposal.waived_checks)?;
         // Otherwise the outcome of the first landing would prove nothing.
         let lands = position.landing.is_some_and(|it| is_in_flight(state, &it));
         return ensure(!lands, Refusal::ResourceReserved);
@@ -336,9 +387,13 @@ pub(crate) fn check_intent_step(
     // A mission that is not open has no intents. One from before the feature level of missions can
     // have the same name.
     let open = mission_of(state, intent).filter(|(it, _)| state.mission_in_slot() == Some(*it));
-    let Some(position) = open.and_then(|(_, mission)| mission.path.last()) else {
+    let (Some((_, mission)), Some(land)) = (open, intent.payload.land()) else {
         return Ok(());
     };
-    let is_current = intent.payload.land().is_none() || position.landing == Some(intent.digest());
-    ensure(is_current, Refusal::StaleScope)
+    let is_current = mission
+        .path
+        .last()
+        .is_none_or(|it| it.landing == Some(intent.digest()));
+    ensure(is_current, Refusal::StaleScope)?;
+    runs::check_landing(mission, land, &intent.waived_checks)
 }

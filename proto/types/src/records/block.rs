@@ -1,0 +1,329 @@
+//! Blocks: named parts of a repository, with the checks that a landing needs if it touches them.
+//!
+//! ```text
+//!   persons ──BlockV1──▶ constitution ──▶ runner ──BlockScopeV1──▶ journal ──BlockReceiptV1──▶ intent, marker
+//! ```
+
+use minicbor::{Decode, Encode};
+
+use super::action::{ActionPayload, GitRef};
+use super::base::Text;
+use super::check::{CheckV1, path_matcher};
+use super::client::ProposalV1;
+use super::governance::ConstitutionV1;
+use crate::bytes::Digest;
+use crate::codec::Canonical;
+use crate::ids::Name;
+use crate::limits::{BLOCKS_BYTES_MAX, CHECK_LISTED_MAX};
+use crate::pattern::Pattern;
+
+/// The boundary version and the contract version of a resource that never had a block.
+pub const FIRST_VERSIONS: (u64, u64) = (1, 1);
+
+/// A named part of a repository. An archived block has no paths and no checks, and keeps its versions.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct BlockV1 {
+    /// Name of the block, unique in the repository.
+    #[n(0)]
+    pub name: Name,
+    /// The repository, and the branch whose last receipts the journal keeps. Each check names the refs that need it.
+    #[n(1)]
+    pub branch: GitRef,
+    /// The boundary: patterns of files and folders.
+    #[n(2)]
+    pub paths: Vec<Text>,
+    /// The contract: the checks that the block adds.
+    #[n(3)]
+    pub checks: Vec<CheckV1>,
+    /// Begins at 1, and rises with each change of `branch` or `paths`.
+    #[n(4)]
+    pub boundary_version: u64,
+    /// Begins at 1, and rises with each change of `checks`.
+    #[n(5)]
+    pub contract_version: u64,
+}
+
+/// Changes one block of the constitution. Persons decide it in every mode.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+pub enum BlockPayload {
+    /// Add a block, or replace the block of this name. It must have the next versions.
+    #[n(1)]
+    Ratify(#[n(0)] BlockV1),
+    /// Archive a block: its repository, and its name.
+    #[n(2)]
+    Archive(#[n(0)] Name, #[n(1)] Name),
+}
+
+/// What a runner signs about one block in a candidate. Verifiers compute it again.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct BlockScopeV1 {
+    /// Name of the block.
+    #[n(0)]
+    pub name: Name,
+    /// Version of its boundary.
+    #[n(1)]
+    pub boundary_version: u64,
+    /// Version of its contract.
+    #[n(2)]
+    pub contract_version: u64,
+    /// Digest of path, mode and object id of the block's files. [`Digest::ZERO`] if no runner has seen the candidate.
+    #[n(3)]
+    pub resolution_hash: Digest,
+    /// Whether a file of the block, or a defining path of one of its checks, differs from the base.
+    #[n(4)]
+    pub is_touched: bool,
+}
+
+/// What a landing has shown about one block. Only the journal composes it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct BlockReceiptV1 {
+    /// The block in the candidate.
+    #[n(0)]
+    pub scope: BlockScopeV1,
+    /// Each passed check of the block, with the digest of its gate receipt. A waived check is missing.
+    #[n(1)]
+    pub checks: Vec<(Name, Digest)>,
+}
+
+/// Why a change of a block is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum BadBlock {
+    /// `paths`.
+    #[error(
+        "it needs 1 to {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts"
+    )]
+    Paths,
+    /// `checks`.
+    #[error("it needs at least one check, and each check must cover its branch")]
+    Checks,
+    /// The versions are not the next ones.
+    #[error("its versions do not follow those in force")]
+    Versions,
+    /// The block is in force already.
+    #[error("it is ratified already, with the same paths and checks")]
+    Unchanged,
+    /// There is nothing to archive.
+    #[error("the repository has no such block")]
+    Unknown,
+    /// An amendment could no longer contain all blocks.
+    #[error("all blocks together can have {BLOCKS_BYTES_MAX} bytes")]
+    Size,
+}
+
+impl BlockV1 {
+    /// Whether persons have archived the block.
+    pub fn is_archived(&self) -> bool {
+        self.paths.is_empty()
+    }
+
+    /// The checks that the block adds to a landing on this ref.
+    pub fn checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckV1> {
+        self.checks.iter().filter(|it| it.covers(branch))
+    }
+
+    /// Whether a scope is about this block in these versions.
+    pub fn has_scope(&self, scope: &BlockScopeV1) -> bool {
+        self.name == scope.name
+            && self.boundary_version == scope.boundary_version
+            && self.contract_version == scope.contract_version
+    }
+
+    /// The block in a candidate. `changed` differ from the base, and `listing` is the output of `git ls-tree -r -z`.
+    pub fn resolve(&self, changed: &[String], listing: &str) -> BlockScopeV1 {
+        let is_member = path_matcher(&self.paths);
+        let changed = || changed.iter().map(String::as_str);
+        let entries = listing.split_inclusive('\0');
+        let members: String = entries
+            .filter(|it| {
+                it.split_once('\t')
+                    .is_some_and(|(_, path)| is_member(path.trim_end_matches('\0')))
+            })
+            .collect();
+        BlockScopeV1 {
+            resolution_hash: Digest::of_parts(&[
+                b"redlatch/v1/block-resolution\0",
+                members.as_bytes(),
+            ]),
+            is_touched: changed().any(is_member)
+                || self
+                    .checks
+                    .iter()
+                    .any(|it| it.first_defining(changed()).is_some()),
+            ..self.scope_in(&[])
+        }
+    }
+
+    /// The block as runners have signed it. It counts as touched if one of them says so, or if none has signed.
+    pub fn scope_in(&self, signed: &[BlockScopeV1]) -> BlockScopeV1 {
+        let own = signed.iter().filter(|it| self.has_scope(it));
+        own.max_by_key(|it| it.is_touched)
+            .cloned()
+            .unwrap_or_else(|| BlockScopeV1 {
+                name: self.name.clone(),
+                boundary_version: self.boundary_version,
+                contract_version: self.contract_version,
+                resolution_hash: Digest::ZERO,
+                is_touched: true,
+            })
+    }
+
+    fn is_named(&self, repository: &Name, name: &Name) -> bool {
+        self.branch.repository == *repository && self.name == *name
+    }
+}
+
+impl ConstitutionV1 {
+    /// The block of this name. It may be archived.
+    pub fn block(&self, repository: &Name, name: &Name) -> Option<&BlockV1> {
+        self.blocks.iter().find(|it| it.is_named(repository, name))
+    }
+
+    /// The blocks that can add a check to a landing on this ref.
+    pub fn blocks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a BlockV1> {
+        self.blocks
+            .iter()
+            .filter(|it| it.checks.iter().any(|it| it.covers(branch)))
+    }
+
+    /// The blocks whose checks a landing needs. `signed` is from the receipts of the checks that every landing needs.
+    pub fn touched_blocks<'a>(
+        &'a self,
+        branch: &'a GitRef,
+        signed: &[BlockScopeV1],
+    ) -> Vec<&'a BlockV1> {
+        self.blocks_of(branch)
+            .filter(|it| it.scope_in(signed).is_touched)
+            .collect()
+    }
+
+    /// The blocks of a repository that are not archived. Each receipt of a named check has a scope for each of them.
+    pub fn ratified_blocks<'a>(
+        &'a self,
+        repository: &'a Name,
+    ) -> impl Iterator<Item = &'a BlockV1> {
+        self.blocks
+            .iter()
+            .filter(|it| it.branch.repository == *repository && !it.is_archived())
+    }
+
+    /// All named checks, with those of blocks.
+    pub fn all_checks(&self) -> impl Iterator<Item = &CheckV1> {
+        self.checks
+            .iter()
+            .chain(self.blocks.iter().flat_map(|it| &it.checks))
+    }
+
+    /// The checks that a landing on this ref needs if it touches every block.
+    pub fn possible_checks_of<'a>(
+        &'a self,
+        branch: &'a GitRef,
+    ) -> impl Iterator<Item = &'a CheckV1> {
+        self.all_checks().filter(|it| it.covers(branch))
+    }
+
+    /// The boundary version and the contract version of a repository. They rise with those of each of its blocks,
+    /// because a new boundary can include files of any candidate.
+    pub fn block_versions(&self, repository: &Name) -> (u64, u64) {
+        let own = self
+            .blocks
+            .iter()
+            .filter(|it| it.branch.repository == *repository);
+        own.fold(FIRST_VERSIONS, |(boundary, contract), it| {
+            (
+                boundary.saturating_add(it.boundary_version),
+                contract.saturating_add(it.contract_version),
+            )
+        })
+    }
+
+    /// The boundary version and the contract version that a proposal of this action must expect.
+    pub fn versions_for(&self, payload: &ActionPayload) -> (u64, u64) {
+        payload.land().map_or(FIRST_VERSIONS, |it| {
+            self.block_versions(&it.resource.repository)
+        })
+    }
+
+    /// `block` with the versions that follow those in force.
+    pub fn with_next_versions(&self, block: BlockV1) -> BlockV1 {
+        let old = self.block(&block.branch.repository, &block.name);
+        let next = |version: u64, has_changed: bool| version.saturating_add(has_changed.into());
+        BlockV1 {
+            boundary_version: old.map_or(1, |it| {
+                next(
+                    it.boundary_version,
+                    it.paths != block.paths || it.branch != block.branch,
+                )
+            }),
+            contract_version: old
+                .map_or(1, |it| next(it.contract_version, it.checks != block.checks)),
+            ..block
+        }
+    }
+
+    /// The next constitution, with one block changed. The caller validates its checks.
+    ///
+    /// # Errors
+    /// [`BadBlock`] with the first reason.
+    pub fn after_block_change(&self, change: &BlockPayload) -> Result<ConstitutionV1, BadBlock> {
+        let block = match change {
+            BlockPayload::Ratify(block) => {
+                self.check_ratification(block).map(|()| block.clone())?
+            }
+            BlockPayload::Archive(repository, name) => {
+                let old = self
+                    .block(repository, name)
+                    .filter(|it| !it.is_archived())
+                    .ok_or(BadBlock::Unknown)?;
+                self.with_next_versions(BlockV1 {
+                    paths: Vec::new(),
+                    checks: Vec::new(),
+                    ..old.clone()
+                })
+            }
+        };
+        let mut next = self.successor();
+        next.blocks
+            .retain(|it| !it.is_named(&block.branch.repository, &block.name));
+        next.blocks.push(block);
+        next.blocks
+            .sort_by_key(|it| (it.branch.repository.clone(), it.name.clone()));
+        (next.blocks.to_canonical().len() <= BLOCKS_BYTES_MAX)
+            .then_some(next)
+            .ok_or(BadBlock::Size)
+    }
+
+    fn check_ratification(&self, block: &BlockV1) -> Result<(), BadBlock> {
+        let are_patterns = block
+            .paths
+            .iter()
+            .all(|it| Pattern::new(it.as_str()).is_ok());
+        if !are_patterns || !(1..=CHECK_LISTED_MAX).contains(&block.paths.len()) {
+            Err(BadBlock::Paths)
+        } else if block.checks.is_empty() || !block.checks.iter().all(|it| it.covers(&block.branch))
+        {
+            Err(BadBlock::Checks)
+        } else if self.with_next_versions(block.clone()) != *block {
+            Err(BadBlock::Versions)
+        } else if self.blocks.contains(block) {
+            Err(BadBlock::Unchanged)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl ProposalV1 {
+    /// What the envelope of a landing names as its block: the repository with both versions. `None` without blocks.
+    pub fn block_id(&self) -> Option<Digest> {
+        let versions = (
+            self.expected_boundary_version,
+            self.expected_contract_version,
+        );
+        let land = self.payload.land().filter(|_| versions != FIRST_VERSIONS)?;
+        let named = (land.resource.repository.clone(), versions).to_canonical();
+        Some(Digest::of_parts(&[b"redlatch/v1/blocks\0", &named]))
+    }
+}

@@ -1,0 +1,363 @@
+//! What workers, reviewers and panels sign, and what the journal records about them. A *run* is one attempt at a landing.
+//!
+//! ```text
+//!   judging ─▶ dispatching ─▶ executing ─▶ gate ─▶ review ─▶ merge wait ─▶ landed
+//!   (a panel)       ▲             └──────────┴───────┴───────────┴─▶ revising, or failed ─▶ archived
+//!                   └──────────────────── next attempt ─────────────────┘
+//! ```
+
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::base::{LongText, Text, words};
+use crate::bytes::{Bytes, Digest};
+use crate::codec::Canonical;
+use crate::ids::{MissionNumber, SubjectId};
+use crate::sign::Envelope;
+
+words! {
+    /// How far a run is.
+    RunPhase {
+        /// A panel judges the task, before the first dispatch.
+        1 Judging "judging",
+        /// The worker has not acknowledged the run yet.
+        2 Dispatching "dispatching",
+        /// The worker's program runs.
+        3 Executing "executing",
+        /// Runners check the commit.
+        4 Gate "gate",
+        /// A reviewer judges the commit.
+        5 Review "review",
+        /// The landing waits for its decision.
+        6 MergeWait "merge_wait",
+        /// The ref has moved.
+        7 Landed "landed",
+        /// The reviewer has asked for changes.
+        8 Revising "revising",
+        /// The run has ended for another reason.
+        9 Failed "failed",
+        /// A founder has answered after the last attempt.
+        10 Archived "archived",
+    }
+}
+
+words! {
+    /// Why a run has ended without a landing.
+    RunEnd {
+        /// The worker's host is not ready for this work.
+        1 Unready "unready",
+        /// The provider has refused more requests.
+        2 RateLimited "rate_limited",
+        /// The program was silent for too long, or has changed nothing.
+        3 NoProgress "no_progress",
+        /// The program has failed.
+        4 ProgramFailed "program_failed",
+        /// The change is outside the permitted paths.
+        5 ForbiddenPath "forbidden_path",
+        /// The worker has lost the program, for example in a restart.
+        6 Lost "lost",
+        /// The authority has refused the landing.
+        7 Refused "refused",
+        /// The worker has missed its heartbeats, and a fallback has taken over.
+        8 Silent "silent",
+        /// A phase has taken too long.
+        9 TimedOut "timed_out",
+        /// A named check has failed.
+        10 CheckFailed "check_failed",
+        /// The reviewer has answered CHANGE.
+        11 ChangeRequested "change_requested",
+        /// The reviewer has answered REJECT.
+        12 Rejected "rejected",
+        /// Another landing has moved the ref.
+        13 BaseMoved "base_moved",
+        /// Persons have changed a block, a check or a party that the run relies on.
+        14 StaleScope "stale_scope",
+        /// A RED or a freeze covers the run.
+        15 Stopped "stopped",
+        /// A branch, a rollback, a recovery or another agent has taken the run's position.
+        16 Interrupted "interrupted",
+    }
+}
+
+words! {
+    /// Why the journal calls a founder. The word is the cause of the branch.
+    Stall {
+        /// The last attempt has failed.
+        1 Attempts "attempts",
+        /// A reviewer has answered REJECT, or the chair of a panel has not approved.
+        2 Rejected "rejected",
+        /// The budget does not cover another attempt.
+        3 Budget "budget",
+        /// The deadline of a step has passed.
+        4 Deadline "deadline",
+        /// Runners, reviewers, a panel or the authority have not answered in time.
+        5 Unanswered "unanswered",
+        /// Persons have removed a confirmed check, or all confirmed workers or reviewers.
+        6 Terms "terms",
+        /// A step after the work does not hold.
+        7 FailedStep "failed-step",
+        /// A worker has not reported that its checkout and processes are gone.
+        8 Cleanup "cleanup",
+    }
+}
+
+words! {
+    /// What a reviewer answers.
+    ReviewVerdict {
+        /// The work can go on.
+        1 Approve "APPROVE",
+        /// The findings must be repaired.
+        2 Change "CHANGE",
+        /// Another attempt would not help.
+        3 Reject "REJECT",
+    }
+}
+
+words! {
+    /// What a worker or reviewer has to do for a mission. The first one is the most urgent.
+    DutyKind {
+        /// Show that the checkout and the processes of a run are gone.
+        1 Clean "clean",
+        /// Acknowledge a run, and start its program.
+        2 Execute "execute",
+        /// Request the named checks.
+        3 Check "check",
+        /// Judge the commit.
+        4 Review "review",
+        /// Propose the landing.
+        5 Land "land",
+        /// Seal an answer in a panel.
+        6 Seal "seal",
+        /// Show the sealed answer.
+        7 Reveal "reveal",
+        /// Choose or combine the answers of a panel.
+        8 Choose "choose",
+        /// Claim a step that a runner verifies.
+        9 Claim "claim",
+        /// Complete the mission.
+        10 Complete "complete",
+        /// Replace a worker that has missed its heartbeats.
+        11 TakeOver "take_over",
+    }
+}
+
+impl Stall {
+    /// Digest of the question. A founder's answer signs it.
+    pub fn digest(self) -> Digest {
+        Digest::of_parts(&[b"redlatch/v1/mission-stall\0", self.word().as_bytes()])
+    }
+}
+
+impl DutyKind {
+    /// Whether it is a duty of the mission's agent, which a fallback can take over.
+    pub fn is_transferable(self) -> bool {
+        matches!(
+            self,
+            DutyKind::Execute
+                | DutyKind::Check
+                | DutyKind::Land
+                | DutyKind::Claim
+                | DutyKind::Complete
+        )
+    }
+}
+
+impl RunPhase {
+    /// Whether the run has not ended.
+    pub fn is_open(self) -> bool {
+        self < RunPhase::Landed
+    }
+}
+
+/// The answer of a reviewer, or of an agent in a panel.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReviewV1 {
+    /// The verdict.
+    #[n(0)]
+    pub verdict: ReviewVerdict,
+    /// The judgement in words, or the plan.
+    #[n(1)]
+    pub summary: LongText,
+    /// What must change. The chair of a panel gives its reasons here.
+    #[n(2)]
+    pub findings: Vec<Text>,
+}
+
+impl ReviewV1 {
+    /// What a member of a panel records before any answer is shown. No other member can reuse it.
+    pub fn seal(&self, panel: &Digest, author: &SubjectId, salt: &Digest) -> Digest {
+        let sealed = (*panel, author.clone(), *salt, self.clone()).to_canonical();
+        Digest::of_parts(&[b"redlatch/v1/panel-seal\0", &sealed])
+    }
+}
+
+/// What a worker says about a run. It proves nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct DebriefV1 {
+    /// What was done, or why it has failed.
+    #[n(0)]
+    pub outcome: LongText,
+    /// Where the work differs from the task.
+    #[n(1)]
+    pub deviations: Vec<Text>,
+    /// Work notes.
+    #[n(2)]
+    pub notes: Vec<Text>,
+    /// What later missions should know, if a founder approves.
+    #[n(3)]
+    pub carry_forward: Vec<Text>,
+    /// Digest of the program's log in the gated repository.
+    #[n(4)]
+    pub log_optional: Option<Digest>,
+}
+
+/// An act about a run or a panel. The command names their id in place of the mission's head, which other events move.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+pub enum RunActV1 {
+    /// The worker has the execution id on its disk, and starts from this commit.
+    #[n(1)]
+    Start(#[n(0)] Bytes),
+    /// The worker has made this commit.
+    #[n(2)]
+    Deliver(#[n(0)] Bytes, #[n(1)] DebriefV1),
+    /// The worker ends the run.
+    #[n(3)]
+    Fail(#[n(0)] RunEnd, #[n(1)] DebriefV1),
+    /// A reviewer has judged this commit, with the packet that has this digest.
+    #[n(4)]
+    Review(#[n(0)] Bytes, #[n(1)] Digest, #[n(2)] ReviewV1),
+    /// A fallback replaces this silent worker.
+    #[n(5)]
+    TakeOver(#[n(0)] SubjectId),
+    /// The worker has found no checkout and no process of the run on its host.
+    #[n(6)]
+    Clean,
+    /// A member of a panel records [`ReviewV1::seal`].
+    #[n(7)]
+    Seal(#[n(0)] Digest),
+    /// A member of a panel shows its answer, with the salt.
+    #[n(8)]
+    Reveal(#[n(0)] ReviewV1, #[n(1)] Digest),
+    /// The chair of a panel decides.
+    #[n(9)]
+    Choose(#[n(0)] ReviewV1),
+}
+
+/// The order for one run.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct DispatchV1 {
+    /// The one worker that may start it.
+    #[n(0)]
+    pub worker: SubjectId,
+    /// Number of the attempt at its step or branch.
+    #[n(1)]
+    pub attempt: u64,
+    /// What it reserves of the budget.
+    #[n(2)]
+    pub cost: u64,
+}
+
+/// Everything that a worker or a panel is told. The texts are in the leaves that it names.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct PacketV1 {
+    /// Digest of the brief, which has the goal.
+    #[n(0)]
+    pub scope_digest: Digest,
+    /// Digest of the contract, which has the task and the permitted paths.
+    #[n(1)]
+    pub contract_digest: Digest,
+    /// The commit on which the work begins. Empty for a panel.
+    #[n(2)]
+    pub base: Bytes,
+    /// Earlier findings, plans, debriefs and the carry-forward: mission and number of each event.
+    #[n(3)]
+    pub sources: Vec<(MissionNumber, u64)>,
+    /// The boundary version and the contract version of the repository. `None` for a panel.
+    #[n(4)]
+    pub block_versions_optional: Option<(u64, u64)>,
+}
+
+impl PacketV1 {
+    /// Digest of the canonical bytes.
+    pub fn digest(&self) -> Digest {
+        Digest::of(&self.to_canonical())
+    }
+}
+
+/// What changed in a run or a panel.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+pub enum RunChange {
+    /// The budget is reserved, and the run waits for its worker.
+    #[n(1)]
+    Dispatched(#[n(0)] DispatchV1),
+    /// The worker may start its program, once.
+    #[n(2)]
+    Started(#[n(0)] PacketV1),
+    /// The run has this commit as its one result.
+    #[n(3)]
+    Delivered(#[n(0)] Bytes),
+    /// All named checks have passed, by the receipts with these digests.
+    #[n(4)]
+    Checked(#[n(0)] Vec<Digest>),
+    /// This reviewer has approved the commit.
+    #[n(5)]
+    Approved(#[n(0)] SubjectId),
+    /// The run has ended without a landing. Contains the receipt of a failed check.
+    #[n(6)]
+    Ended(#[n(0)] RunEnd, #[n(1)] Option<Box<Envelope>>),
+    /// Checkout and processes of the run are gone.
+    #[n(7)]
+    Cleaned,
+    /// The members of the panel may answer.
+    #[n(8)]
+    PanelOpened(#[n(0)] PacketV1),
+    /// This member has recorded this seal.
+    #[n(9)]
+    Sealed(#[n(0)] SubjectId, #[n(1)] Digest),
+    /// No more seals are accepted, so the answers may be shown.
+    #[n(10)]
+    SealsClosed,
+    /// This member has shown its answer.
+    #[n(11)]
+    Revealed(#[n(0)] SubjectId),
+    /// The chair may decide on the answers in the events with these numbers.
+    #[n(12)]
+    AnswersClosed(#[n(0)] Vec<u64>),
+    /// The chair has decided.
+    #[n(13)]
+    Chosen(#[n(0)] ReviewVerdict),
+}
+
+impl RunChange {
+    /// A short, stable name for lists and logs.
+    pub fn word(&self) -> &'static str {
+        match self {
+            RunChange::Dispatched(_) => "run_dispatched",
+            RunChange::Started(_) => "run_started",
+            RunChange::Delivered(_) => "run_delivered",
+            RunChange::Checked(_) => "run_checked",
+            RunChange::Approved(_) => "run_approved",
+            RunChange::Ended(..) => "run_ended",
+            RunChange::Cleaned => "run_cleaned",
+            RunChange::PanelOpened(_) => "panel_opened",
+            RunChange::Sealed(..) => "panel_sealed",
+            RunChange::SealsClosed => "panel_seals_closed",
+            RunChange::Revealed(_) => "panel_revealed",
+            RunChange::AnswersClosed(_) => "panel_answers_closed",
+            RunChange::Chosen(_) => "panel_chosen",
+        }
+    }
+
+    /// Whether it begins work, so that a RED prevents it.
+    pub fn is_positive(&self) -> bool {
+        matches!(
+            self,
+            RunChange::Dispatched(_) | RunChange::Started(_) | RunChange::PanelOpened(_)
+        )
+    }
+}

@@ -1,0 +1,243 @@
+//! The terms of a step that runs by itself: who works, who reviews, who advises, and until when. The confirmation of a
+//! mission freezes them.
+
+use std::collections::BTreeSet;
+
+use minicbor::{Decode, Encode};
+
+use super::action::GitRef;
+use super::base::Text;
+use crate::ids::{Name, SubjectId};
+use crate::limits::{CHECK_SECONDS_MAX, MISSION_LISTED_MAX, RUN_ATTEMPTS_MAX, RUN_PARTIES_MAX};
+use crate::pattern::Pattern;
+
+/// The optional terms of a step or branch.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct StepTermsV1 {
+    /// How workers make the commit of a landing.
+    #[n(0)]
+    pub work_optional: Option<Box<WorkTermsV1>>,
+    /// The agents that answer before anything else happens in the step.
+    #[n(1)]
+    pub panel_optional: Option<Box<PanelTermsV1>>,
+    /// How long the step may take before the journal calls a founder.
+    #[n(2)]
+    pub deadline_seconds_optional: Option<u64>,
+}
+
+/// The terms of all runs of one landing.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct WorkTermsV1 {
+    /// The ref of the contract.
+    #[n(0)]
+    pub branch: GitRef,
+    /// The first worker, and then its fallbacks.
+    #[n(1)]
+    pub workers: Vec<SubjectId>,
+    /// The reviewers. The first verdict counts.
+    #[n(2)]
+    pub reviewers: Vec<SubjectId>,
+    /// The named checks that must pass. Persons can require more later.
+    #[n(3)]
+    pub checks: Vec<Name>,
+    /// Patterns of the files and folders that may change.
+    #[n(4)]
+    pub paths: Vec<Text>,
+    /// How many runs start before the journal calls a founder.
+    #[n(5)]
+    pub attempts: u64,
+    /// What each run reserves of the mission's budget.
+    #[n(6)]
+    pub cost: u64,
+    /// How long the program of a worker or reviewer may run.
+    #[n(7)]
+    pub time_limit_seconds: u64,
+    /// What a worker's provider must be able to do.
+    #[n(8)]
+    pub capabilities: Vec<Name>,
+    /// The hosts of the providers that may see the code.
+    #[n(9)]
+    pub hosts: Vec<Name>,
+}
+
+/// Several agents answer one question, and another one decides.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct PanelTermsV1 {
+    /// The agents that answer.
+    #[n(0)]
+    pub members: Vec<SubjectId>,
+    /// The agent that chooses or combines the answers.
+    #[n(1)]
+    pub chair: SubjectId,
+    /// How long each program may run.
+    #[n(2)]
+    pub time_limit_seconds: u64,
+    /// The hosts of the providers that may see the code.
+    #[n(3)]
+    pub hosts: Vec<Name>,
+    /// The repository that the agents read: the place of the contract.
+    #[n(4)]
+    pub repository: Name,
+}
+
+/// Why a step cannot have these terms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum BadTerms {
+    /// The step has another method, ref or place.
+    #[error("work needs a landing step, and work and panel must be about the step's place")]
+    Target,
+    /// The step is about readiness.
+    #[error("a readiness step can have no work, panel or deadline")]
+    Readiness,
+    /// The task of the contract.
+    #[error("work must say what to do")]
+    Task,
+    /// `workers`.
+    #[error("work needs 1 to {RUN_PARTIES_MAX} different workers")]
+    Workers,
+    /// `reviewers`.
+    #[error("work needs 1 to {RUN_PARTIES_MAX} different reviewers")]
+    Reviewers,
+    /// `checks`.
+    #[error("work needs a named check")]
+    Checks,
+    /// `paths`.
+    #[error(
+        "paths must be 1 to {MISSION_LISTED_MAX} relative patterns, without empty, `.` or `..` parts"
+    )]
+    Paths,
+    /// `attempts`.
+    #[error("attempts must be 1 to {RUN_ATTEMPTS_MAX}")]
+    Attempts,
+    /// `time_limit_seconds`.
+    #[error("the time limit must be 1 to {CHECK_SECONDS_MAX} seconds")]
+    TimeLimit,
+    /// `deadline_seconds_optional`.
+    #[error("the deadline must be at least 1 second")]
+    Deadline,
+    /// `hosts`.
+    #[error("places must list the host of each provider")]
+    Hosts,
+    /// `members` or `chair`.
+    #[error(
+        "a panel needs 2 to {RUN_PARTIES_MAX} different members, and another agent as its chair"
+    )]
+    Panel,
+}
+
+/// Whether a list has 1 to `max` entries, and no repeats.
+fn is_set<T: Ord>(list: &[T], max: usize) -> bool {
+    (1..=max).contains(&list.len()) && BTreeSet::from_iter(list).len() == list.len()
+}
+
+pub(super) fn ensure(holds: bool, fault: BadTerms) -> Result<(), BadTerms> {
+    holds.then_some(()).ok_or(fault)
+}
+
+impl StepTermsV1 {
+    /// Whether there are no terms, as in every contract below feature level 9.
+    pub fn is_empty(&self) -> bool {
+        *self == StepTermsV1::default()
+    }
+
+    /// Checks the terms of a mission with these places.
+    pub(super) fn check(&self, places: &[Name]) -> Result<(), BadTerms> {
+        let check_programs = |seconds: u64, hosts: &[Name]| {
+            ensure(
+                (1..=CHECK_SECONDS_MAX).contains(&seconds),
+                BadTerms::TimeLimit,
+            )?;
+            ensure(hosts.iter().all(|it| places.contains(it)), BadTerms::Hosts)
+        };
+        if let Some(work) = &self.work_optional {
+            let are_patterns = work
+                .paths
+                .iter()
+                .all(|it| Pattern::new(it.as_str()).is_ok());
+            ensure(is_set(&work.workers, RUN_PARTIES_MAX), BadTerms::Workers)?;
+            ensure(
+                is_set(&work.reviewers, RUN_PARTIES_MAX),
+                BadTerms::Reviewers,
+            )?;
+            ensure(is_set(&work.checks, MISSION_LISTED_MAX), BadTerms::Checks)?;
+            ensure(
+                is_set(&work.paths, MISSION_LISTED_MAX) && are_patterns,
+                BadTerms::Paths,
+            )?;
+            ensure(
+                (1..=RUN_ATTEMPTS_MAX).contains(&work.attempts),
+                BadTerms::Attempts,
+            )?;
+            check_programs(work.time_limit_seconds, &work.hosts)?;
+        }
+        if let Some(panel) = &self.panel_optional {
+            let members = &panel.members;
+            let is_valid = is_set(members, RUN_PARTIES_MAX)
+                && members.len() > 1
+                && !members.contains(&panel.chair);
+            ensure(is_valid, BadTerms::Panel)?;
+            check_programs(panel.time_limit_seconds, &panel.hosts)?;
+        }
+        ensure(
+            self.deadline_seconds_optional != Some(0),
+            BadTerms::Deadline,
+        )
+    }
+}
+
+impl WorkTermsV1 {
+    /// The first of `paths` that may not change. A pattern also permits everything in a folder that it matches.
+    pub fn first_forbidden<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+        let texts = self
+            .paths
+            .iter()
+            .flat_map(|it| [it.to_string(), format!("{it}/**")]);
+        let patterns: Vec<_> = texts.filter_map(|it| Pattern::new(&it).ok()).collect();
+        paths
+            .into_iter()
+            .find(|path| !patterns.iter().any(|it| it.matches(path)))
+    }
+
+    /// The workers that can replace this one, in the order in which they take over.
+    pub fn fallbacks_of<'a>(
+        &'a self,
+        worker: &'a SubjectId,
+    ) -> impl Iterator<Item = &'a SubjectId> {
+        let later = self
+            .workers
+            .iter()
+            .skip_while(move |it| *it != worker)
+            .skip(1);
+        later.chain(self.workers.iter().take_while(move |it| *it != worker))
+    }
+
+    /// Whether `part` has fewer workers, paths and attempts than these terms, and is otherwise the same.
+    pub fn includes(&self, part: &WorkTermsV1) -> bool {
+        let widened = WorkTermsV1 {
+            workers: self.workers.clone(),
+            paths: self.paths.clone(),
+            attempts: self.attempts,
+            ..part.clone()
+        };
+        widened == *self
+            && part.attempts < self.attempts
+            && part.workers.len() < self.workers.len()
+            && part.workers.iter().all(|it| self.workers.contains(it))
+            && self.covers_paths_of(part)
+            && !part.covers_paths_of(self)
+    }
+
+    /// Whether each pattern of `other` begins with one of these. Patterns that overlap in another way do not count.
+    fn covers_paths_of(&self, other: &WorkTermsV1) -> bool {
+        let folder = |it: &Text| format!("{}/", it.as_str().trim_end_matches("/**"));
+        let covers =
+            |own: &Text, it: &Text| own.as_str() == "**" || folder(it).starts_with(&folder(own));
+        other
+            .paths
+            .iter()
+            .all(|it| self.paths.iter().any(|own| covers(own, it)))
+    }
+}

@@ -1,0 +1,79 @@
+//! The answers of a panel. Each one is sealed before any is shown.
+
+use redlatch_types::records::{PanelTermsV1, ReviewV1, RunChange};
+use redlatch_types::{Digest, Refusal, SubjectId};
+
+use super::runs::check_summary;
+use super::{LiveMission, check_no_red_on, ensure};
+use crate::decide::require;
+use crate::mission::{Panel, PanelStage};
+use crate::planted::Bug;
+
+fn open_panel<'a>(
+    live: &LiveMission<'a>,
+    id: &Digest,
+) -> Result<(&'a PanelTermsV1, &'a Panel), Refusal> {
+    let panel = live
+        .mission
+        .current_progress()
+        .and_then(|it| it.panel.as_ref());
+    let panel = panel.filter(|it| it.id == *id && it.epoch == live.governance.organism_epoch);
+    live.mission
+        .awaited_panel()
+        .zip(panel)
+        .ok_or(Refusal::StaleScope)
+}
+
+pub(super) fn seal(
+    live: &LiveMission<'_>,
+    id: &Digest,
+    member: &SubjectId,
+    seal: &Digest,
+) -> Result<RunChange, Refusal> {
+    let (terms, panel) = open_panel(live, id)?;
+    ensure(terms.members.contains(member), Refusal::Unauthorized)?;
+    let is_first = panel.stage == PanelStage::Sealing && !panel.seals.contains_key(member);
+    ensure(is_first, Refusal::WrongState)?;
+    Ok(RunChange::Sealed(member.clone(), *seal))
+}
+
+pub(super) fn reveal(
+    live: &LiveMission<'_>,
+    id: &Digest,
+    member: &SubjectId,
+    answer: &ReviewV1,
+    salt: &Digest,
+) -> Result<RunChange, Refusal> {
+    let (_, panel) = open_panel(live, id)?;
+    let seal = panel.seals.get(member).ok_or(Refusal::Unauthorized)?;
+    require(
+        panel.stage == PanelStage::Revealing,
+        Refusal::WrongState,
+        Bug::PanelRevealsEarly,
+    )?;
+    ensure(!panel.answers.contains_key(member), Refusal::WrongState)?;
+    ensure(
+        answer.seal(id, member, salt) == *seal,
+        Refusal::CandidateMismatch,
+    )?;
+    Ok(RunChange::Revealed(member.clone()))
+}
+
+pub(super) fn choose(
+    live: &LiveMission<'_>,
+    id: &Digest,
+    chair: &SubjectId,
+    answer: &ReviewV1,
+) -> Result<RunChange, Refusal> {
+    let (terms, panel) = open_panel(live, id)?;
+    ensure(terms.chair == *chair, Refusal::Unauthorized)?;
+    ensure(panel.stage == PanelStage::Choosing, Refusal::WrongState)?;
+    check_no_red_on(live.state, live.number, chair)?;
+    check_summary(answer)?;
+    let has_reason = answer
+        .findings
+        .iter()
+        .any(|it| !it.as_str().trim().is_empty());
+    ensure(has_reason, Refusal::Incomplete)?;
+    Ok(RunChange::Chosen(answer.verdict))
+}

@@ -1,0 +1,317 @@
+//! What happens to runs, panels and deadlines without a command.
+
+use redlatch_types::limits::{RUN_GRACE_SECONDS, RUN_MERGE_WAIT_SECONDS};
+use redlatch_types::records::{
+    BranchKind, DispatchV1, FrozenContractV1, MissionChange, OpenBranchV1, PanelTermsV1,
+    ProofMethod, RunChange, RunEnd, RunPhase, Stall, StepPhase, StepTermsV1, WorkTermsV1,
+};
+use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, SubjectId};
+
+use super::{PanelStage, Progress, Run, gate, is_stopped};
+use crate::authority::{Authority, Governance};
+use crate::mission::decide::check_not_stopped;
+use crate::mission::{Mission, NextAct, heads, is_in_flight};
+use crate::planted::Bug;
+
+/// The mission that has the slot.
+struct Context<'a> {
+    state: &'a Authority,
+    governance: &'a Governance,
+    number: MissionNumber,
+    mission: &'a Mission,
+}
+
+/// The next event that only records or ends something. No RED prevents it.
+pub(in crate::mission) fn settlement(
+    state: &Authority,
+    number: MissionNumber,
+) -> Option<MissionChange> {
+    let context = Context::of(state, number)?;
+    context.run_outcome().or_else(|| context.answered_branch())
+}
+
+/// The next event that begins something at an unproven position: a panel, a run, or a question to a founder.
+pub(in crate::mission) fn next_start(
+    state: &Authority,
+    number: MissionNumber,
+) -> Option<MissionChange> {
+    let context = Context::of(state, number)?;
+    let mission = context.mission;
+    if mission.waits_for_founder() {
+        return None;
+    }
+    if !Bug::RunIgnoresRed.planted() {
+        check_not_stopped(state, number, &mission.agent).ok()?;
+    }
+    if let Some(stall) = context.stall() {
+        return context.call_founder(stall);
+    }
+    match (mission.awaited_panel(), mission.current_work()) {
+        (Some(terms), _) => context.panel(terms, mission.current_progress()?),
+        _ if mission.open_run().is_some() => None,
+        (None, Some(terms)) => context.dispatch(terms, mission.current_progress()?),
+        (None, None) => context.hand_back(),
+    }
+}
+
+impl<'a> Context<'a> {
+    /// `None` for a mission without terms, such as every mission below feature level 9.
+    fn of(state: &'a Authority, number: MissionNumber) -> Option<Context<'a>> {
+        Some(Context {
+            state,
+            governance: state.governance.as_ref()?,
+            number,
+            mission: state.mission(number).filter(|it| !it.work.is_empty())?,
+        })
+    }
+
+    fn has_passed(&self, since: u64, seconds: u64) -> bool {
+        self.state.clock.state_time >= since.saturating_add(seconds.saturating_mul(1_000))
+    }
+
+    fn is_enrolled(&self, subject: &SubjectId) -> bool {
+        self.governance.enrolled(subject).is_some()
+    }
+
+    fn is_stopped(&self, repository: &Name, subject: &SubjectId) -> bool {
+        is_stopped(self.state, self.number, repository, subject) && !Bug::RunIgnoresRed.planted()
+    }
+
+    /// The id of a run or panel that the next event begins. Attempt numbers repeat, and so do heads after a recovery.
+    fn next_id(&self) -> Digest {
+        let event = (self.governance.scope(), self.number, self.mission.head + 1);
+        Digest::of_parts(&[b"redlatch/v1/execution\0", &event.to_canonical()])
+    }
+
+    fn run_outcome(&self) -> Option<MissionChange> {
+        let run = self.mission.open_run()?;
+        let position = self
+            .mission
+            .depth_of(run)
+            .and_then(|it| self.mission.path.get(it));
+        let landing = position.and_then(|it| it.landing);
+        // Only the gate's report ends a committed landing. Another run could land the same work again.
+        if landing.is_some_and(|it| is_in_flight(self.state, &it))
+            && !Bug::RunEndsInFlight.planted()
+        {
+            return None;
+        }
+        let change = match self.end_of(run) {
+            Some(end) => RunChange::Ended(end, None),
+            None if run.phase == RunPhase::Gate => gate::outcome(self.state, run)?,
+            None => return None,
+        };
+        Some(MissionChange::Run(run.id, change))
+    }
+
+    /// Why a run cannot go on.
+    fn end_of(&self, run: &Run) -> Option<RunEnd> {
+        let mission = self.mission;
+        let mut parties = [&run.worker, &mission.agent]
+            .into_iter()
+            .chain(&run.approver);
+        let is_current = mission
+            .depth_of(run)
+            .is_some_and(|it| it + 1 == mission.path.len())
+            && run.epoch == self.governance.organism_epoch
+            && (run.worker == mission.agent || run.commit.is_some());
+        if parties
+            .clone()
+            .any(|it| self.is_stopped(&run.terms.branch.repository, it))
+        {
+            Some(RunEnd::Stopped)
+        } else if !is_current {
+            Some(RunEnd::Interrupted)
+        } else if !parties.all(|it| self.is_enrolled(it))
+            || gate::is_scope_stale(self.governance, run)
+        {
+            Some(RunEnd::StaleScope)
+        } else if run
+            .landing()
+            .is_some_and(|it| !self.state.knows_base(&it, None))
+        {
+            Some(RunEnd::BaseMoved)
+        } else {
+            self.has_passed(run.since, self.phase_seconds(run) + RUN_GRACE_SECONDS)
+                .then_some(RunEnd::TimedOut)
+        }
+    }
+
+    fn phase_seconds(&self, run: &Run) -> u64 {
+        match run.phase {
+            RunPhase::Executing | RunPhase::Review => run.terms.time_limit_seconds,
+            RunPhase::Gate => gate::time_limit_seconds(self.governance, run),
+            RunPhase::MergeWait => RUN_MERGE_WAIT_SECONDS,
+            RunPhase::Judging
+            | RunPhase::Dispatching
+            | RunPhase::Landed
+            | RunPhase::Revising
+            | RunPhase::Failed
+            | RunPhase::Archived => 0,
+        }
+    }
+
+    /// Drops a declined carry-forward, and a question to a founder that no longer blocks the work.
+    fn answered_branch(&self) -> Option<MissionChange> {
+        let mission = self.mission;
+        let position = mission.path.last()?;
+        let is_declined = position.attempt > 1 && !mission.may_leave(position);
+        if is_declined && mission.kind_at(position) == Some(BranchKind::CarryForward) {
+            return position.branch.map(MissionChange::BranchUnblocked);
+        }
+        let left = mission
+            .branches
+            .values()
+            .find(|it| it.kind.is_of_runs() && !mission.is_on_path(it.number));
+        left.map(|it| MissionChange::BranchParked(it.number))
+    }
+
+    /// Why a founder must decide before anything else begins.
+    fn stall(&self) -> Option<Stall> {
+        let (mission, work) = (self.mission, &self.mission.work);
+        let unproven = mission.path.iter().filter(|it| it.proof.is_none());
+        let mut deadlines = unproven.filter_map(|it| {
+            let since = work.progress.get(&mission.id_of(it)?)?.since;
+            since.zip(mission.contract_at(it)?.terms.deadline_seconds_optional)
+        });
+        if deadlines.any(|(since, seconds)| self.has_passed(since, seconds)) {
+            Some(Stall::Deadline)
+        } else if mission.is_unattended() && mission.path.last()?.failure.is_some() {
+            Some(Stall::FailedStep)
+        } else if self.state.mission_next_act(self.number) == Some(NextAct::Clean) {
+            self.has_passed(work.run.as_ref()?.since, RUN_GRACE_SECONDS)
+                .then_some(Stall::Cleanup)
+        } else {
+            mission.current_progress()?.stall
+        }
+    }
+
+    /// Opens a blocking branch. If the budget has ended, the founder's approval also pays for another round.
+    fn call_founder(&self, stall: Stall) -> Option<MissionChange> {
+        let terms = self
+            .mission
+            .current_work()
+            .filter(|_| stall == Stall::Budget);
+        let branch = OpenBranchV1 {
+            number: self.mission.last_branch + 1,
+            kind: BranchKind::Stalled,
+            is_blocking: true,
+            cause: Name::new(stall.word()).ok()?,
+            contract: FrozenContractV1 {
+                digest: stall.digest(),
+                phase: StepPhase::Work,
+                method: ProofMethod::Judgement,
+                landing_optional: None,
+                terms: StepTermsV1::default(),
+            },
+            amount: terms.map_or(0, |it| it.cost.saturating_mul(it.attempts)),
+        };
+        Some(MissionChange::BranchOpened(
+            Box::new(branch),
+            heads(self.state, self.mission),
+        ))
+    }
+
+    /// Opens the panel, or ends its stage. After the time limit two answers are enough.
+    fn panel(&self, terms: &PanelTermsV1, progress: &Progress) -> Option<MissionChange> {
+        if self.is_stopped(&terms.repository, &terms.chair) {
+            return None;
+        }
+        let Some(panel) = progress
+            .panel
+            .as_ref()
+            .filter(|it| it.epoch == self.governance.organism_epoch)
+        else {
+            let packet = self.mission.packet(self.number, Bytes::default())?;
+            return Some(MissionChange::Run(
+                self.next_id(),
+                RunChange::PanelOpened(packet),
+            ));
+        };
+        let is_late = self.has_passed(panel.since, terms.time_limit_seconds + RUN_GRACE_SECONDS);
+        let are_enough = |count: usize, all: usize| count == all || is_late && count > 1;
+        let change = match panel.stage {
+            PanelStage::Sealing if are_enough(panel.seals.len(), terms.members.len()) => {
+                RunChange::SealsClosed
+            }
+            PanelStage::Revealing if are_enough(panel.answers.len(), panel.seals.len()) => {
+                RunChange::AnswersClosed(panel.answers.values().copied().collect())
+            }
+            PanelStage::Sealing | PanelStage::Revealing | PanelStage::Choosing => {
+                return is_late.then(|| self.call_founder(Stall::Unanswered))?;
+            }
+        };
+        Some(MissionChange::Run(panel.id, change))
+    }
+
+    /// Makes the next worker the mission's agent, and then dispatches a run to it.
+    fn dispatch(&self, terms: &WorkTermsV1, progress: &Progress) -> Option<MissionChange> {
+        let mission = self.mission;
+        let preferred = progress.worker.as_ref().unwrap_or(&mission.agent);
+        let workers = [preferred]
+            .into_iter()
+            .filter(|it| terms.workers.contains(it));
+        let mut workers = workers
+            .chain(terms.fallbacks_of(preferred))
+            .filter(|it| self.is_enrolled(it))
+            .peekable();
+        let mut reviewers = terms
+            .reviewers
+            .iter()
+            .filter(|it| self.is_enrolled(it))
+            .peekable();
+        let is_covered = mission
+            .spent
+            .checked_add(terms.cost)
+            .is_some_and(|it| it <= mission.budget);
+        if workers.peek().is_none()
+            || reviewers.peek().is_none()
+            || !gate::has_checks(self.governance, terms)
+        {
+            return self.call_founder(Stall::Terms);
+        } else if progress.runs >= terms.attempts {
+            let position = mission.path.last()?;
+            // A founder's approval would only repeat the same delegate, so the work returns to the whole.
+            return match mission.kind_at(position) == Some(BranchKind::Delegation) {
+                true => position.branch.map(MissionChange::BranchUnblocked),
+                false => self.call_founder(Stall::Attempts),
+            };
+        } else if !is_covered && !Bug::RunOverBudget.planted() {
+            return self.call_founder(Stall::Budget);
+        }
+        let is_free = |it: &&SubjectId| !self.is_stopped(&terms.branch.repository, it);
+        reviewers.find(is_free)?;
+        let worker = workers.find(is_free)?.clone();
+        if worker != mission.agent {
+            return Some(MissionChange::Assigned(worker));
+        }
+        let dispatch = DispatchV1 {
+            worker,
+            attempt: mission.path.last()?.attempt,
+            cost: terms.cost,
+        };
+        Some(MissionChange::Run(
+            self.next_id(),
+            RunChange::Dispatched(dispatch),
+        ))
+    }
+
+    /// Returns the mission to its principal for an act that no worker service does.
+    fn hand_back(&self) -> Option<MissionChange> {
+        let principal = self
+            .mission
+            .work
+            .principal
+            .as_ref()
+            .filter(|it| self.is_enrolled(it))?;
+        let next = self.state.mission_next_act(self.number)?;
+        let needs_runner = self
+            .mission
+            .current_contract()
+            .is_some_and(|it| it.method.needs_runner());
+        let is_manual = matches!(next, NextAct::Land | NextAct::Resolve)
+            || next == NextAct::Claim && !needs_runner;
+        (is_manual || !self.is_enrolled(&self.mission.agent))
+            .then(|| MissionChange::Assigned(principal.clone()))
+    }
+}

@@ -1,0 +1,327 @@
+//! Applies the events of a mission to its runs and panels. Checks nothing and cannot fail.
+
+use std::collections::BTreeMap;
+
+use redlatch_types::limits::{RUN_FAILURES_MAX, RUN_FINDINGS_MAX};
+use redlatch_types::records::{
+    BranchKind, DispatchV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1,
+    ReviewVerdict, RunChange, RunEnd, RunPhase, Stall,
+};
+use redlatch_types::{Digest, MissionNumber, SubjectId};
+
+use super::{Panel, PanelStage, Progress, Run};
+use crate::authority::Authority;
+use crate::mission::{Mission, Position};
+
+/// One event, and the mission as it is before that event.
+struct Update<'a> {
+    mission: &'a mut Mission,
+    event: &'a MissionEventV1,
+    now: u64,
+    epoch: u64,
+}
+
+/// Updates the work of a mission, before the event changes anything else.
+pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+    let missions = state.missions.as_mut()?;
+    let mut update = Update {
+        mission: missions.live.get_mut(&event.mission)?,
+        event,
+        now: state.clock.state_time,
+        epoch: state.governance.as_ref()?.organism_epoch,
+    };
+    let work = &mut update.mission.work;
+    match &event.change {
+        MissionChange::Opened => work.received = missions.carried.take(),
+        MissionChange::Closed(_) => {
+            let (head, _) = work.carry_forward.filter(|(_, is_approved)| *is_approved)?;
+            missions.carried = Some((event.mission, head));
+        }
+        MissionChange::Run(id, change) => update.run_changed(id, change)?,
+        MissionChange::Assigned(agent) => update.assigned(agent)?,
+        MissionChange::Landed(intent) => {
+            let depth = update.mission.depth_of(update.mission.open_run()?)?;
+            if update.mission.path.get(depth)?.landing == Some(*intent) {
+                update.enter(RunPhase::Landed);
+            }
+        }
+        MissionChange::BranchOpened(branch, _) => update.branch_opened(branch)?,
+        MissionChange::Proven(_) => update.answered(true)?,
+        MissionChange::Declined(_) | MissionChange::BranchUnblocked(_) => update.answered(false)?,
+        MissionChange::Advanced(_) => update.advanced()?,
+        // The work goes back to an earlier step, so no later deadline may run meanwhile.
+        MissionChange::ProofVoided(_) | MissionChange::Repeated(..) => work.progress.clear(),
+        MissionChange::Drafted(_)
+        | MissionChange::Readied(..)
+        | MissionChange::Confirmed(..)
+        | MissionChange::Claimed(..)
+        | MissionChange::BranchJoined(_)
+        | MissionChange::BranchEntered(..)
+        | MissionChange::BranchParked(_)
+        | MissionChange::Spent(_)
+        | MissionChange::Failed(_)
+        | MissionChange::Noted => {}
+    }
+    Some(())
+}
+
+/// Starts the deadline of each position with terms that the work has reached.
+pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNumber) -> Option<()> {
+    let mission = state
+        .missions
+        .as_mut()?
+        .live
+        .get_mut(&number)
+        .filter(|it| !it.waits_for_founder())?;
+    let has_terms = |it: &&Position| {
+        mission
+            .contract_at(it)
+            .is_some_and(|it| !it.terms.is_empty())
+    };
+    let reached: Vec<_> = mission
+        .path
+        .iter()
+        .filter(has_terms)
+        .filter_map(|it| mission.id_of(it))
+        .collect();
+    for id in reached {
+        mission
+            .work
+            .progress
+            .entry(id)
+            .or_default()
+            .since
+            .get_or_insert(state.clock.state_time);
+    }
+    Some(())
+}
+
+impl Progress {
+    fn remember(&mut self, head: u64) {
+        self.findings.push(head);
+        self.findings
+            .drain(..self.findings.len().saturating_sub(RUN_FINDINGS_MAX));
+    }
+}
+
+impl Update<'_> {
+    /// The progress at the current position, or at one that this many branches interrupt.
+    fn progress(&mut self, below: usize) -> Option<&mut Progress> {
+        let id = self
+            .mission
+            .id_of(self.mission.path.iter().nth_back(below)?)?;
+        self.mission.work.progress.get_mut(&id)
+    }
+
+    fn panel(&mut self) -> Option<&mut Panel> {
+        self.progress(0)?.panel.as_mut()
+    }
+
+    fn enter(&mut self, phase: RunPhase) -> Option<&mut Run> {
+        let run = self.mission.work.run.as_mut()?;
+        (run.phase, run.since) = (phase, self.now);
+        Some(run)
+    }
+
+    fn enter_stage(&mut self, stage: PanelStage) -> Option<()> {
+        let now = self.now;
+        self.panel().map(|it| (it.stage, it.since) = (stage, now))
+    }
+
+    fn run_changed(&mut self, id: &Digest, change: &RunChange) -> Option<()> {
+        let head = self.event.head;
+        match change {
+            RunChange::Dispatched(dispatch) => self.dispatched(id, dispatch)?,
+            RunChange::Started(packet) => {
+                let run = self.enter(RunPhase::Executing)?;
+                run.packet = Some(packet.clone());
+                let (worker, terms) = (run.worker.clone(), run.terms.clone());
+                self.mission.work.uncleaned.insert(*id, worker);
+                self.mission
+                    .used
+                    .extend(terms.hosts.into_iter().chain([terms.branch.repository]));
+            }
+            RunChange::Delivered(commit) => {
+                self.enter(RunPhase::Gate)?.commit = Some(commit.clone());
+                self.progress(0)?.remember(head);
+            }
+            RunChange::Checked(_) => {
+                self.enter(RunPhase::Review);
+                self.progress(0)?.failures = 0;
+            }
+            RunChange::Approved(reviewer) => {
+                self.enter(RunPhase::MergeWait)?.approver = Some(reviewer.clone())
+            }
+            RunChange::Ended(end, _) => self.ended(*end)?,
+            RunChange::Cleaned => {
+                self.mission.work.uncleaned.remove(id);
+            }
+            RunChange::PanelOpened(_) => self.panel_opened(id)?,
+            RunChange::Sealed(member, seal) => {
+                self.panel()?.seals.insert(member.clone(), *seal);
+            }
+            RunChange::SealsClosed => self.enter_stage(PanelStage::Revealing)?,
+            RunChange::Revealed(member) => {
+                self.panel()?.answers.insert(member.clone(), head);
+            }
+            RunChange::AnswersClosed(_) => self.enter_stage(PanelStage::Choosing)?,
+            RunChange::Chosen(verdict) => {
+                let progress = self.progress(0)?;
+                (progress.panel, progress.plan) = (None, Some(head));
+                progress.stall = (*verdict != ReviewVerdict::Approve).then_some(Stall::Rejected);
+            }
+        }
+        Some(())
+    }
+
+    fn panel_opened(&mut self, id: &Digest) -> Option<()> {
+        let terms = self.mission.awaited_panel()?.clone();
+        self.mission
+            .used
+            .extend(terms.hosts.into_iter().chain([terms.repository]));
+        let panel = Panel {
+            id: *id,
+            stage: PanelStage::Sealing,
+            since: self.now,
+            seals: BTreeMap::new(),
+            answers: BTreeMap::new(),
+            epoch: self.epoch,
+        };
+        self.progress(0).map(|it| it.panel = Some(panel))
+    }
+
+    fn dispatched(&mut self, id: &Digest, dispatch: &DispatchV1) -> Option<()> {
+        self.mission.spent = self.mission.spent.saturating_add(dispatch.cost);
+        self.mission.work.run = Some(Run {
+            id: *id,
+            position: self.mission.current_id()?,
+            attempt: dispatch.attempt,
+            epoch: self.epoch,
+            terms: self.mission.current_work()?.clone(),
+            worker: dispatch.worker.clone(),
+            phase: RunPhase::Dispatching,
+            since: self.now,
+            packet: None,
+            commit: None,
+            approver: None,
+        });
+        let progress = self.progress(0)?;
+        progress.runs += 1;
+        progress.worker = Some(dispatch.worker.clone());
+        Some(())
+    }
+
+    /// Begins the next attempt, and chooses its worker.
+    fn ended(&mut self, end: RunEnd) -> Option<()> {
+        let is_revised = end == RunEnd::ChangeRequested;
+        let run = self
+            .enter(if is_revised {
+                RunPhase::Revising
+            } else {
+                RunPhase::Failed
+            })?
+            .clone();
+        if let Some(depth) = self.mission.depth_of(&run) {
+            self.mission.path.get_mut(depth)?.restart();
+        }
+        let progress = self.mission.work.progress.get_mut(&run.position)?;
+        progress.remember(self.event.head);
+        match end {
+            RunEnd::Rejected => progress.stall = Some(Stall::Rejected),
+            // Another commit would wait for the same parties.
+            RunEnd::TimedOut if run.commit.is_some() => progress.stall = Some(Stall::Unanswered),
+            RunEnd::TimedOut
+            | RunEnd::Unready
+            | RunEnd::RateLimited
+            | RunEnd::NoProgress
+            | RunEnd::Silent => {
+                progress.failures = RUN_FAILURES_MAX;
+            }
+            RunEnd::ProgramFailed | RunEnd::ForbiddenPath | RunEnd::Lost | RunEnd::CheckFailed => {
+                progress.failures += 1
+            }
+            RunEnd::Stopped => progress.runs = progress.runs.saturating_sub(1),
+            RunEnd::Refused
+            | RunEnd::ChangeRequested
+            | RunEnd::BaseMoved
+            | RunEnd::StaleScope
+            | RunEnd::Interrupted => {}
+        }
+        if progress.failures >= RUN_FAILURES_MAX {
+            progress.failures = 0;
+            progress.worker = match (&self.event.basis, end) {
+                (MissionBasis::Command(fallback), RunEnd::Silent) => {
+                    Some(fallback.subject_id.clone())
+                }
+                _ => run.terms.fallbacks_of(&run.worker).next().cloned(),
+            };
+        }
+        Some(())
+    }
+
+    fn assigned(&mut self, agent: &SubjectId) -> Option<()> {
+        let (workers, previous) = (self.mission.workers(), &self.mission.agent);
+        if !workers.contains(agent) {
+            self.mission.work.principal = None;
+        } else if !workers.contains(previous) {
+            self.mission.work.principal = Some(previous.clone());
+        }
+        self.progress(0).map(|it| it.worker = Some(agent.clone()))
+    }
+
+    /// After a founder's answer the position has all its attempts and its whole time again.
+    fn branch_opened(&mut self, branch: &OpenBranchV1) -> Option<()> {
+        if branch.kind == BranchKind::CarryForward {
+            self.mission.work.carry_forward = Some((self.event.head, false));
+        } else if branch.kind == BranchKind::Stalled {
+            self.mission
+                .work
+                .progress
+                .values_mut()
+                .for_each(|it| it.since = None);
+            if let Some(failed) = self
+                .mission
+                .path
+                .last_mut()
+                .filter(|it| it.failure.is_some())
+            {
+                failed.restart();
+            }
+            let progress = self.progress(0)?;
+            (progress.runs, progress.stall, progress.panel) = (0, None, None);
+        }
+        Some(())
+    }
+
+    /// Takes a founder's answer about the current branch.
+    fn answered(&mut self, is_approved: bool) -> Option<()> {
+        let branch = self
+            .mission
+            .branches
+            .get(&self.mission.path.last()?.branch?)?;
+        let (work, head) = (&mut self.mission.work, self.event.head);
+        if branch.kind == BranchKind::CarryForward {
+            work.carry_forward.as_mut()?.1 = is_approved;
+        } else if branch.kind == BranchKind::Stalled {
+            if is_approved && branch.cause.as_str() == Stall::Cleanup.word() {
+                work.uncleaned.clear();
+            }
+            if work
+                .run
+                .as_ref()
+                .is_some_and(|it| matches!(it.phase, RunPhase::Revising | RunPhase::Failed))
+            {
+                self.enter(RunPhase::Archived);
+            }
+            self.progress(1)?.remember(head);
+        }
+        Some(())
+    }
+
+    /// The last report of a delegation is its debrief, and returns to the position that it has interrupted.
+    fn advanced(&mut self) -> Option<()> {
+        let id = self.mission.current_id()?;
+        let debrief = self.mission.work.progress.remove(&id)?.findings.pop()?;
+        self.progress(1).map(|it| it.remember(debrief))
+    }
+}

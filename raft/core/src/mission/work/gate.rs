@@ -1,0 +1,73 @@
+//! The phase *gate* of a run: all named checks must pass on its commit before a reviewer sees it.
+
+use redlatch_types::records::{CheckV1, RunChange, RunEnd, WorkTermsV1};
+
+use super::Run;
+use crate::authority::{Authority, Governance};
+use crate::checks::CheckJob;
+
+/// Whether the constitution still requires each confirmed check.
+pub(in crate::mission) fn has_checks(governance: &Governance, terms: &WorkTermsV1) -> bool {
+    let required = || governance.constitution.checks_of(&terms.branch);
+    terms
+        .checks
+        .iter()
+        .all(|name| required().any(|it| it.name == *name))
+}
+
+/// Whether persons have changed what the run was started under.
+pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
+    let versions = governance
+        .constitution
+        .block_versions(&run.terms.branch.repository);
+    !has_checks(governance, &run.terms)
+        || run
+            .packet
+            .iter()
+            .any(|it| it.block_versions_optional != Some(versions))
+}
+
+/// How long the checks may take if they run one after the other, in seconds.
+pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
+    let checks = governance.constitution.all_checks();
+    let own = checks.filter(|it| it.repository == run.terms.branch.repository);
+    own.map(|it| it.time_limit_seconds).sum()
+}
+
+/// The end of the phase. `None` while a result is missing, and none has failed.
+pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
+    let (governance, land) = (state.governance.as_ref()?, run.landing()?);
+    let (constitution, branch) = (&governance.constitution, &land.resource);
+    let job = |check: &CheckV1| state.check_job(&land, None, check);
+    // The commit can contain changes of every worker.
+    let is_independent = |job: &&CheckJob| {
+        run.terms
+            .workers
+            .iter()
+            .all(|it| state.passed_check(job, it).is_some())
+    };
+    let passed = |checks: &[&CheckV1]| -> Option<Vec<_>> {
+        checks
+            .iter()
+            .map(|it| state.passed_check(job(it).filter(is_independent)?, &run.worker))
+            .collect()
+    };
+    let mut checks = Vec::from_iter(constitution.checks_of(branch));
+    // The results of the ref's own checks say which blocks add theirs.
+    if let Some(results) = passed(&checks) {
+        let signed = Vec::from_iter(results.iter().flat_map(|it| it.blocks.clone()));
+        let touched = constitution.touched_blocks(branch, &signed);
+        checks.extend(touched.into_iter().flat_map(|it| it.checks_of(branch)));
+    }
+    let mut results = checks.iter().filter_map(|it| job(it)?.result.as_ref());
+    if let Some(failed) = results.find(|it| !it.has_passed) {
+        return Some(RunChange::Ended(
+            RunEnd::CheckFailed,
+            Some(Box::new(failed.receipt.clone())),
+        ));
+    }
+    let receipts = passed(&checks)?
+        .into_iter()
+        .map(|it| it.receipt.evidence_digest());
+    Some(RunChange::Checked(receipts.collect()))
+}

@@ -1,0 +1,56 @@
+//! The terms of named checks and of blocks.
+
+use redlatch_types::records::{BlockReceiptV1, BlockV1, CheckV1};
+
+use super::terms::{Term, list, term};
+
+pub(super) fn check(it: &CheckV1) -> Vec<Term> {
+    let CheckV1 {
+        repository,
+        name,
+        ref_prefixes,
+        command,
+        time_limit_seconds,
+        runners,
+        defining_paths,
+    } = it;
+    vec![
+        term("check", format!("{name} in {repository}")),
+        term("  for refs", list(ref_prefixes)),
+        term("  command", command),
+        term("  seconds", time_limit_seconds),
+        term("  runners", list(runners)),
+        term("  defined by", list(defining_paths)),
+    ]
+}
+
+pub(super) fn block(it: &BlockV1) -> Vec<Term> {
+    let BlockV1 {
+        name,
+        branch,
+        paths,
+        checks,
+        boundary_version,
+        contract_version,
+    } = it;
+    let mut terms = vec![
+        term("block", format!("{name} in {}", branch.repository)),
+        term("  paths", list(paths)),
+        term("  receipts kept for", &branch.reference),
+        term("  boundary version", boundary_version),
+        term("  contract version", contract_version),
+    ];
+    terms.extend(checks.iter().flat_map(check));
+    terms
+}
+
+pub(super) fn block_receipt(BlockReceiptV1 { scope, checks }: &BlockReceiptV1) -> String {
+    let passed = Vec::from_iter(checks.iter().map(|(name, _)| name));
+    format!(
+        "{}, boundary {}, contract {}; passed: {}",
+        scope.name,
+        scope.boundary_version,
+        scope.contract_version,
+        list(&passed)
+    )
+}
