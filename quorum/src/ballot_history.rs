@@ -117,6 +117,7 @@ fn read_case<S: Store>(
             admitted_runners: runners.transpose()?.unwrap_or_default(),
             ended_keys: ended_keys(view)?,
             checks: Vec::new(),
+            blocks: Vec::new(),
             allows_submodules: false,
             past: count_history(view, &frozen, known)?,
             frozen,
@@ -141,7 +142,11 @@ pub(crate) fn with_rules<S: Store>(
     case.allows_submodules = constitution
         .protection_of(&land.resource.repository)
         .allows_submodules;
-    for check in constitution.checks_of(&land.resource) {
+    case.blocks = constitution
+        .ratified_blocks(&land.resource.repository)
+        .cloned()
+        .collect();
+    for check in constitution.possible_checks_of(&land.resource) {
         let mut keys = BTreeSet::new();
         for name in &check.runners {
             let subject = |view: &dyn Reader| {

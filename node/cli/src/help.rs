@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Work",
         &[
-            "land", "check", "mission", "gate", "intent", "propose", "effect",
+            "land", "check", "block", "mission", "gate", "intent", "propose", "effect",
         ],
     ),
     ("Connect an agent", &["attach", "mcp", "serve", "hook"]),

@@ -13,6 +13,7 @@
 mod admin;
 mod advice;
 mod approve;
+mod block;
 mod check;
 #[cfg(test)]
 mod digest_tests;
@@ -169,6 +170,11 @@ enum Command {
     Check {
         #[command(subcommand)]
         command: check::CheckCommand,
+    },
+    /// Name parts of a repository, and give them checks of their own.
+    Block {
+        #[command(subcommand)]
+        command: block::BlockCommand,
     },
     /// Work on missions, which advance only on proof.
     Mission {
@@ -331,6 +337,7 @@ async fn run(arguments: Arguments) -> Done {
         Command::Found { command } => admin::found::run(&command, &common).await,
         Command::Admit(arguments) => admin::found::admit(&arguments, &common).await,
         Command::Install(arguments) => admin::host::install(&arguments, &common),
+        Command::Block { command } => block::run(command, &common).await,
         Command::Check { command } => check::run(command, &common).await,
         Command::Dev(arguments) => dev::run(&arguments, &common).await,
         Command::Doctor(arguments) => admin::host::doctor(&arguments, &common).await,

@@ -11,7 +11,7 @@
 
 pub(crate) mod checkout;
 mod children;
-mod history;
+pub(crate) mod history;
 pub(crate) mod isolated;
 mod pipes;
 mod shell;

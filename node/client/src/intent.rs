@@ -31,8 +31,6 @@ use crate::in_force::InForce;
 const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
 /// How long after COMMIT the effect may be claimed.
 const EFFECT_DEADLINE_MS: u64 = 60 * 60 * 1_000;
-/// The expected boundary and contract version of every proposal. This release has only one version of each.
-const FIRST_VERSION: u64 = 1;
 
 /// An intent to land a commit on a branch.
 #[derive(Clone, Debug)]
@@ -214,7 +212,7 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
 }
 
 /// Builds the proposal of a subject for an action at state time `now`. It names a grant only if the grant reaches the
-/// action. Without a grant, only persons can decide. The caller sets times and versions.
+/// action. Without a grant, only persons can decide. The caller sets the times and the resource's version.
 ///
 /// # Errors
 /// [`Failure`] if an external effect needs an executor and there is not exactly one.
@@ -238,6 +236,8 @@ pub fn proposal(
         Some(_) => RollbackPlan::MoveRefBack,
         None => RollbackPlan::FreezeRef,
     };
+    let (expected_boundary_version, expected_contract_version) =
+        in_force.constitution.versions_for(&payload);
     Ok(ProposalV1 {
         audience: realm,
         applicable_grant_id: grant.map(AutonomyGrantV1::id),
@@ -246,8 +246,8 @@ pub fn proposal(
         promotion_target_subject_id_optional: promoted(&payload),
         payload,
         expected_store_version: 0,
-        expected_boundary_version: FIRST_VERSION,
-        expected_contract_version: FIRST_VERSION,
+        expected_boundary_version,
+        expected_contract_version,
         evidence: Vec::new(),
         rollback,
         expires_at: 0,

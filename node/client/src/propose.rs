@@ -9,6 +9,7 @@
 //!
 //! The action and the current mode determine who decides: persons, a policy or the verifiers. The answer says which.
 
+mod block;
 mod change;
 mod check;
 mod constitution;
@@ -50,6 +51,7 @@ use crate::intent::watch::Watch;
 use crate::progress::Reporter;
 use crate::{deciders, intent};
 
+pub use block::Block;
 pub use change::{Change, Promotion, Swap};
 pub use check::{CHECK_SECONDS, Check, usual_paths};
 pub use refs::{Adoption, Protection};
@@ -278,6 +280,8 @@ async fn payload(
         Change::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
         Change::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
         Change::Check(it) => amend(check::amended(it, in_force, now)?),
+        Change::RatifyBlock(it) => it.ratification(in_force, reporter)?,
+        Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
         Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
         Change::Reset { cause, grounds } => {
             ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?)

@@ -7,7 +7,7 @@ use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
-use redlatch_types::records::{CheckJobV1, CheckedV1, GateVerdict, Text};
+use redlatch_types::records::{CheckJobV1, CheckedV1, GateReceiptV1, GateVerdict, Text};
 use redlatch_types::{EventId, Refusal};
 
 use crate::attest::isolated::Workspace;
@@ -43,6 +43,47 @@ impl ProvenJob {
             &check.command,
             check.time_limit_seconds,
         )
+    }
+
+    /// Runs the check. Returns the unsigned receipt, and the log.
+    async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+        let CheckJobV1 {
+            request,
+            check,
+            blocks,
+            ..
+        } = &self.job;
+        let compared = async {
+            let paths = workspace.paths_against(request.base_commit()).await?;
+            Ok::<_, Failure>((workspace.resolve(blocks, &paths).await?, paths))
+        };
+        let (blocks, paths, obstacle) = match compared.await {
+            Ok((scopes, paths)) => (scopes, paths, None),
+            Err(failure) => (
+                blocks.iter().map(|it| it.scope_in(&[])).collect(),
+                Vec::new(),
+                Some(failure),
+            ),
+        };
+        let (mut receipt, log) = workspace
+            .run(None, obstacle, Cache::Copy(check.digest()))
+            .await?;
+        let redefining = check.first_defining(paths.iter().map(String::as_str));
+        receipt.check_optional = Some(CheckedV1 {
+            definition_digest: check.digest(),
+            base_commit: request.base_commit().clone(),
+            is_redefined: redefining.is_some(),
+            request_id: self.request_id,
+            blocks,
+        });
+        let finding = redefining.map(|it| {
+            let it: String = it.chars().take(FINDING_CHARS_MAX).collect();
+            Text::lossy(&format!(
+                "{it} defines this check and has changed, so persons decide"
+            ))
+        });
+        receipt.verdict_and_findings.findings.extend(finding);
+        Ok((receipt, log))
     }
 
     /// The head that the job's branch had at the request.
@@ -121,32 +162,9 @@ impl Client {
         proven: &ProvenJob,
         sandbox: &dyn Sandbox,
     ) -> Result<GateVerdict, Failure> {
-        let CheckJobV1 { request, check, .. } = &proven.job;
-        let attest = proven.attest(&hex::encode(&request.land.new.0));
+        let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
         let workspace = Workspace::fetch(sandbox, &attest)?;
-        let paths = workspace.paths_against(request.base_commit()).await;
-        let redefining = paths
-            .as_ref()
-            .ok()
-            .and_then(|it| check.first_defining(it.iter().map(String::as_str)));
-        let redefining: Option<String> =
-            redefining.map(|it| it.chars().take(FINDING_CHARS_MAX).collect());
-        let (mut receipt, log) = workspace
-            .run(None, paths.err(), Cache::Copy(check.digest()))
-            .await?;
-        receipt.check_optional = Some(CheckedV1 {
-            definition_digest: check.digest(),
-            base_commit: request.base_commit().clone(),
-            is_redefined: redefining.is_some(),
-            request_id: proven.request_id,
-        });
-        let finding = redefining.map(|it| {
-            Text::lossy(&format!(
-                "{it} defines this check and has changed, so persons decide"
-            ))
-        });
-        receipt.verdict_and_findings.findings.extend(finding);
-
+        let (receipt, log) = proven.run(&workspace).await?;
         let verdict = receipt.verdict_and_findings.verdict;
         let deliver = async || {
             let client = self.for_call().await?;

@@ -18,11 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{OptionFuture, join_all};
-use redlatch_client::answer::{Hold, Manifest, Outbox, State, Status, View};
+use redlatch_client::answer::{Blocks, Hold, Manifest, Outbox, State, Status, View};
 use redlatch_client::approve::person::Person;
 use redlatch_client::in_force::InForce;
 use redlatch_client::red::show;
-use redlatch_client::{Client, Failure, status};
+use redlatch_client::{Client, Failure, block, status};
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
@@ -64,6 +64,8 @@ pub(crate) struct LiveView {
     pub(crate) intents: Vec<v1::LiveIntent>,
     /// The live missions. `None` if no node has listed them.
     pub(crate) missions: Option<Vec<ListedMission>>,
+    /// The blocks with their receipts. `None` if no node has listed them.
+    pub(crate) blocks: Option<Blocks>,
     /// The grants that need a renewal, each with its number of committed actions.
     pub(crate) running_out: Vec<(AutonomyGrantV1, u64)>,
     /// Time and commit of the intents that wait for persons, by digest.
@@ -198,10 +200,14 @@ async fn read(
     if reader.as_ref().is_none_or(is_old) {
         *reader = Some(Reader::open(common, view).await?);
     }
-    match reader {
-        Some(reader) => reader.read(view).await,
-        None => Ok(()),
+    if let Some(reader) = reader {
+        reader.read(view).await?;
+        reader.client.restart_deadline();
+        view.blocks = block::list(&reader.client, &reader.rules.constitution)
+            .await
+            .ok();
     }
+    Ok(())
 }
 
 /// Connections of the console.

@@ -41,9 +41,10 @@ const ASSETS: [(&str, &str, &str); 5] = [
 /// The address that keeps only the strip current.
 pub(super) const STRIP: &str = "/strip";
 const FAILED: &str = "This did not work";
-const NAVIGATION: [(&str, &str); 5] = [
+const NAVIGATION: [(&str, &str); 6] = [
     ("Inbox", "/"),
     ("Missions", "/missions"),
+    ("Blocks", "/blocks"),
     ("Stops", "/stops"),
     ("History", "/history"),
     ("Organism", "/organism"),
@@ -52,12 +53,19 @@ const NAVIGATION: [(&str, &str); 5] = [
 /// A whole page with navigation. `live` is the address of its parts that change.
 pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Markup) -> Response {
     let view = context.live();
+    let has_blocks = view
+        .rules
+        .iter()
+        .any(|it| !it.constitution.blocks.is_empty());
+    let navigation = NAVIGATION
+        .into_iter()
+        .filter(|(_, path)| has_blocks || *path != "/blocks");
     let frame = html! {
         header {
             div.top {
                 span.brand { "redlatch" }
                 nav aria-label="Console" {
-                    @for (name, path) in NAVIGATION {
+                    @for (name, path) in navigation {
                         a href=(path) aria-current=[(name == title).then_some("page")] {
                             (name)
                             @if path == "/" { (questions(context, &view)) }

@@ -2,6 +2,7 @@
 
 mod actions;
 mod bar;
+mod blocks;
 mod history;
 mod inbox;
 mod intent;
@@ -46,6 +47,7 @@ pub(crate) fn lists() -> Routes {
             "/live/missions",
             missions::parts,
         ))
+        .merge(list("Blocks", "/blocks", "/live/blocks", blocks::parts))
         .merge(list("Stops", "/stops", "/live/stops", stops::parts))
         .merge(list(
             "Organism",

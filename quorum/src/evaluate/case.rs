@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use redlatch_ballot::FrozenIntent;
-use redlatch_types::records::{AutonomyGrantV1, CheckV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{AutonomyGrantV1, BlockV1, CheckV1, SovereignActionIntentV1, Text};
 use redlatch_types::{Digest, PublicKey};
 
 /// One intent to judge. All of it is proven or this verifier's own data. Nothing relies on a single node.
@@ -20,8 +20,10 @@ pub struct Case {
     pub repository_url: Option<Text>,
     /// Keys of the runners that persons have admitted for a landing's repository.
     pub admitted_runners: BTreeSet<PublicKey>,
-    /// The checks that the constitution requires of a landing, each with the keys of its runners.
+    /// The checks that the constitution can require of a landing, each with the keys of its runners.
     pub checks: Vec<(CheckV1, BTreeSet<PublicKey>)>,
+    /// The ratified blocks of a landing's repository.
+    pub blocks: Vec<BlockV1>,
     /// Whether the constitution allows submodule entries in a landing's repository.
     pub allows_submodules: bool,
     /// This verifier's earlier ballots on similar intents.
@@ -40,6 +42,7 @@ impl Case {
             repository_url: None,
             admitted_runners: BTreeSet::new(),
             checks: Vec::new(),
+            blocks: Vec::new(),
             allows_submodules: false,
             past: BallotHistory::default(),
             nonce: Digest::ZERO,

@@ -150,6 +150,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
             base_optional: optional(base),
             waived_checks: list(text),
             redefined_checks: list(text),
+            blocks: list(block_receipt),
             pull_request_optional: optional(pull_request),
         }
     )
@@ -204,6 +205,7 @@ fn payload(it: &ActionPayload) -> Value {
             GrantPayload::Restore(it) => json!({ "restore": restoration(it) }),
         },
         ActionPayload::SubjectChange(it) => subject_change(it),
+        ActionPayload::BlockChange(it) => block_change(it),
         ActionPayload::KeyChange(it) => match &**it {
             KeyPayload::Enrol(it) => json!({ "enrol": human_key(it) }),
             KeyPayload::Rotate(old, it) => {
@@ -347,6 +349,7 @@ fn constitution(it: &ConstitutionV1) -> Value {
             checks: list(check),
             protections: list(protection),
             reserved_resources: list(scope),
+            blocks: list(block),
         }
     )
 }
@@ -395,6 +398,45 @@ fn check(it: &CheckV1) -> Value {
             defining_paths: list(text),
         }
     )
+}
+
+fn block_change(it: &BlockPayload) -> Value {
+    match it {
+        BlockPayload::Ratify(it) => json!({ "ratify_block": block(it) }),
+        BlockPayload::Archive(repository, name) => {
+            json!({ "archive_block": { "repository": text(repository), "name": text(name) } })
+        }
+    }
+}
+
+fn block(it: &BlockV1) -> Value {
+    let branch = |it: &GitRef| json!({ "repository": text(&it.repository), "reference": text(&it.reference) });
+    fields!(
+        it,
+        BlockV1 {
+            name: text,
+            branch: branch,
+            paths: list(text),
+            checks: list(check),
+            boundary_version: text,
+            contract_version: text,
+        }
+    )
+}
+
+fn block_receipt(BlockReceiptV1 { scope, checks }: &BlockReceiptV1) -> Value {
+    let scope = fields!(
+        scope,
+        BlockScopeV1 {
+            name: text,
+            boundary_version: text,
+            contract_version: text,
+            resolution_hash: text,
+            is_touched: number_or_flag,
+        }
+    );
+    let checks = checks.iter().map(|(name, it)| (name.to_string(), text(it)));
+    json!({ "scope": scope, "checks": Value::Object(checks.collect()) })
 }
 
 fn relying_party(it: &RelyingPartyV1) -> Value {

@@ -23,7 +23,7 @@ use crate::git::{self, Git, GitError, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
 
 /// Overrides every attribute that makes git change a file on checkout.
-const NO_CONVERSION: &str = "* -text -ident -filter !working-tree-encoding\n";
+pub(crate) const NO_CONVERSION: &str = "* -text -ident -filter !working-tree-encoding\n";
 /// How many differing files are named in an error.
 const NAMED_MAX: usize = 5;
 /// Mode of a symbolic link in a git tree.
@@ -47,7 +47,7 @@ type Files = BTreeMap<Vec<u8>, Content>;
 ///
 /// # Errors
 /// [`Failure`] with git's reason.
-pub(super) fn fetched(
+pub(crate) fn fetched(
     work: &Path,
     source: &str,
     id: &ObjectId,
@@ -73,7 +73,7 @@ pub(super) fn fetched(
 ///
 /// # Errors
 /// [`Failure`] with git's reason, or with the names of the files that differ from the commit.
-pub(super) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
+pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
     let tree = git.folder();
     check_out_unchanged(git, tree, id)?;
     let checked_out = found(tree, format).map_err(|error| failed("read the checkout", &error))?;

@@ -27,7 +27,7 @@ const HEAD_FILE: &str = "head";
 const AGE_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// The copy of one repository.
-pub(super) struct History {
+pub(crate) struct History {
     folder: PathBuf,
     source: String,
     format: ObjectFormat,
@@ -35,7 +35,7 @@ pub(super) struct History {
 
 impl History {
     /// The copy of `source` below `parent`. It is created at its first use.
-    pub(super) fn of(parent: &Path, source: &str, format: ObjectFormat) -> History {
+    pub(crate) fn of(parent: &Path, source: &str, format: ObjectFormat) -> History {
         let name = format!(
             "history-{}-{}",
             format.digits(),

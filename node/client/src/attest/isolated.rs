@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use redlatch_gate::push::{EVIDENCE, LOGS};
 use redlatch_link::world;
-use redlatch_types::records::{GateReceiptV1, Text, candidate_digest};
+use redlatch_types::records::{BlockScopeV1, BlockV1, GateReceiptV1, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use tempfile::TempDir;
 
@@ -160,6 +160,27 @@ impl<'a> Workspace<'a> {
             .await?
             .split_terminator('\0')
             .map(str::to_owned)
+            .collect())
+    }
+
+    /// The blocks in the commit, which differs from its base in these paths.
+    ///
+    /// # Errors
+    /// [`Failure`] if git does not list the files.
+    pub(crate) async fn resolve(
+        &self,
+        blocks: &[BlockV1],
+        changed: &[String],
+    ) -> Result<Vec<BlockScopeV1>, Failure> {
+        if blocks.is_empty() {
+            return Ok(Vec::new());
+        }
+        let listing = self
+            .list(&["ls-tree", "-r", "-z", &self.commit.0.to_string()])
+            .await?;
+        Ok(blocks
+            .iter()
+            .map(|it| it.resolve(changed, &listing))
             .collect())
     }
 

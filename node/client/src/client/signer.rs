@@ -36,8 +36,11 @@ impl Signer {
     /// Builds a signed FreezeIntent command.
     pub fn freeze(&self, stamp: &Stamp, request: &Request, proposal: &ProposalV1) -> Vec<u8> {
         let payload = Bytes(proposal.to_canonical());
-        let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::FreezeIntent(envelope, payload).to_canonical()
+        let record = CausalEnvelopeV1 {
+            block_id_optional: proposal.block_id(),
+            ..self.header(stamp, request, &payload)
+        };
+        RawCommand::FreezeIntent(self.seal(stamp.scope, &record), payload).to_canonical()
     }
 
     /// Builds a signed Withdraw command.
@@ -97,8 +100,12 @@ impl Signer {
     }
 
     fn envelope(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> Envelope {
+        self.seal(stamp.scope, &self.header(stamp, request, payload))
+    }
+
+    fn header(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> CausalEnvelopeV1 {
         let subject = &self.subject;
-        let record = CausalEnvelopeV1 {
+        CausalEnvelopeV1 {
             correlation_id: request.correlation(),
             ..CausalEnvelopeV1::new(
                 request.event,
@@ -108,7 +115,6 @@ impl Signer {
                 stamp.state_time,
                 stamp.expires_at,
             )
-        };
-        Envelope::seal(stamp.scope, &self.key, &record)
+        }
     }
 }

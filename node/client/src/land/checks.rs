@@ -7,7 +7,9 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
-use redlatch_types::records::{BaseV1, CheckRequestV1, CheckV1, GateVerdict, GitRef, Text};
+use redlatch_types::records::{
+    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, GateVerdict, GitRef, Text,
+};
 use redlatch_types::{Bytes, Digest, Name, Refusal};
 
 use super::Plan;
@@ -50,9 +52,11 @@ struct Collector<'a> {
     /// What was last reported about each check, and when.
     reported: BTreeMap<Name, (String, Monotonic)>,
     checked: Checked,
+    /// What the passed receipts say about the blocks.
+    scopes: Vec<BlockScopeV1>,
 }
 
-/// Waits until each required check has passed.
+/// Waits until the checks of the ref have passed, and then those of the blocks that the landing touches.
 ///
 /// # Errors
 /// [`Failure`] with the end of the log, as soon as one check has failed.
@@ -64,7 +68,7 @@ pub(super) async fn collect(
 ) -> Result<Checked, Failure> {
     let required: Vec<&CheckV1> = in_force
         .constitution
-        .checks_of(&plan.land.resource)
+        .possible_checks_of(&plan.land.resource)
         .collect();
     if let Some(name) = plan
         .waived
@@ -81,31 +85,32 @@ pub(super) async fn collect(
         true => base(client, plan, &required).await?,
         false => None,
     };
-    let request = |check: &CheckV1| CheckRequestV1 {
-        land: plan.land.clone(),
-        base_optional: base.clone(),
-        definition_digest: check.digest(),
-        pull_request_optional: plan.pull_request.clone(),
-    };
-    let unwaived = required
-        .into_iter()
-        .filter(|it| !plan.waived.contains(&it.name));
-    let open = unwaived.map(|it| (it, request(it))).collect();
     let checked = Checked {
         base,
         evidence: Vec::new(),
         is_for_persons: !plan.waived.is_empty(),
     };
-    Collector {
+    let mut collector = Collector {
         client,
         signer,
         plan,
-        open,
+        open: Vec::new(),
         reported: BTreeMap::new(),
         checked,
+        scopes: Vec::new(),
+    };
+    let (constitution, branch, started) = (
+        &in_force.constitution,
+        &plan.land.resource,
+        Monotonic::now(),
+    );
+    collector.add(constitution.checks_of(branch));
+    collector.run(started).await?;
+    for block in constitution.touched_blocks(branch, &collector.scopes) {
+        collector.add(block.checks_of(branch));
     }
-    .run()
-    .await
+    collector.run(started).await?;
+    Ok(collector.checked)
 }
 
 /// The nearest branch from which a new branch may begin: the journal knows its head, and it needs the same checks.
@@ -161,13 +166,25 @@ async fn base(
     Ok(None)
 }
 
-impl Collector<'_> {
-    async fn run(mut self) -> Result<Checked, Failure> {
+impl<'a> Collector<'a> {
+    /// Adds the checks that are not waived.
+    fn add(&mut self, checks: impl Iterator<Item = &'a CheckV1>) {
+        for check in checks.filter(|it| !self.plan.waived.contains(&it.name)) {
+            let request = CheckRequestV1 {
+                land: self.plan.land.clone(),
+                base_optional: self.checked.base.clone(),
+                definition_digest: check.digest(),
+                pull_request_optional: self.plan.pull_request.clone(),
+            };
+            self.open.push((check, request));
+        }
+    }
+
+    async fn run(&mut self, started: Monotonic) -> Result<(), Failure> {
         for (_, request) in &self.open {
             self.request(request).await?;
         }
-        let (started, candidate) = (Monotonic::now(), self.plan.land.candidate_digest());
-        let mut served_at = started;
+        let (mut served_at, candidate) = (Monotonic::now(), self.plan.land.candidate_digest());
         while let Some((check, _)) = self.open.first().cloned() {
             self.client.restart_deadline();
             let listed = self
@@ -199,7 +216,7 @@ impl Collector<'_> {
             }
             world::sleep(POLL_INTERVAL).await;
         }
-        Ok(self.checked)
+        Ok(())
     }
 
     async fn request(&self, check: &CheckRequestV1) -> Result<(), Failure> {
@@ -216,13 +233,10 @@ impl Collector<'_> {
     }
 
     /// Takes the new results. Returns a check for which no runner asks.
-    async fn advance<'b>(
+    async fn advance(
         &mut self,
         listed: &v1::ChecksResponse,
-    ) -> Result<Option<&'b CheckV1>, Failure>
-    where
-        Self: 'b,
-    {
+    ) -> Result<Option<&'a CheckV1>, Failure> {
         let mut unserved = None;
         for (check, request) in std::mem::take(&mut self.open) {
             let job = listed.jobs.iter().find(|it| it.id == request.job_id().0);
@@ -273,7 +287,10 @@ impl Collector<'_> {
                 check.name.clone(),
                 crate::escape::line(&format!("passed {result}")),
             ));
-            self.checked.is_for_persons |= receipt.check_optional.is_some_and(|it| it.is_redefined);
+            if let Some(it) = receipt.check_optional {
+                self.checked.is_for_persons |= it.is_redefined;
+                self.scopes.extend(it.blocks);
+            }
             self.checked
                 .evidence
                 .push(Evidence::of_runner(job.receipt.clone()));

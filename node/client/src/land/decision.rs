@@ -52,6 +52,35 @@ impl<'a> Proposer<'a> {
     /// # Errors
     /// [`Failure`] with the cause. The intent can then no longer commit, unless the failure is indeterminate.
     pub(super) async fn commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
+        match self.propose_until_commit().await {
+            Err(failure) if self.is_scope_stale(&failure).await => Err(Cause::over(
+                Refusal::StaleScope,
+                "persons have changed a block of the repository",
+            )
+            .failure()
+            .hint("run redlatch land again")),
+            result => result,
+        }
+    }
+
+    /// Whether a change of a block is the cause of a refusal. The journal ends waiting intents alike for every change.
+    async fn is_scope_stale(&self, failure: &Failure) -> bool {
+        if !matches!(
+            failure.refusal,
+            Some(Refusal::EpochFenced | Refusal::StaleScope | Refusal::StaleHead)
+        ) {
+            return false;
+        }
+        let repository = &self.plan.land.resource.repository;
+        let seen = self.in_force.constitution.block_versions(repository);
+        self.client.restart_deadline();
+        self.client
+            .in_force()
+            .await
+            .is_ok_and(|it| it.constitution.block_versions(repository) > seen)
+    }
+
+    async fn propose_until_commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
         let mut intent = match &self.plan.start {
             Start::Resume(intent) => *intent,
             Start::Freeze(request, store_version) => self.freeze(request, *store_version).await?,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use redlatch_types::records::{ActionClass, Mode, ResolvePayload, ResourceScope, RiskClass, Tier};
 use redlatch_types::{Bytes, GrantId, HumanKeyId, Name, SubjectId};
 
+use super::block::Block;
 use super::check::Check;
 use super::grants::{Renewal, Restoration};
 use super::parse;
@@ -54,6 +55,10 @@ pub enum Change {
     Constitution(PathBuf),
     /// Add a named check to the constitution, or replace the one of its name. Without a command, remove it.
     Check(Check),
+    /// Add a block, or replace the block of this name.
+    RatifyBlock(Block),
+    /// Archive a block: its repository, unless there is only one, and its name.
+    ArchiveBlock(Option<Name>, Name),
     /// Decide which refs of a repository are protected.
     Protect(Protection),
     /// Accept the present head of a ref that has moved without its gate.
@@ -133,6 +138,7 @@ impl Change {
         match self {
             Change::RenewGrant(_) => Some("a renewal"),
             Change::Check(_) => Some("a named check"),
+            Change::RatifyBlock(_) | Change::ArchiveBlock(..) => Some("a block"),
             Change::Protect(_) => Some("a choice of protected refs"),
             Change::Adopt(_) => Some("an adoption"),
             Change::RestoreGrants(_) => Some("a restoration"),
@@ -159,6 +165,10 @@ impl Change {
                 .text("grant", grant)
                 .text("tier", tier),
             Change::Check(it) => it.content(),
+            Change::RatifyBlock(it) => it.content(),
+            Change::ArchiveBlock(repository, name) => of("block archive")
+                .texts("repository", repository.as_slice())
+                .text("name", name),
             Change::Protect(it) => it.content(),
             Change::Adopt(it) => of("propose adopt")
                 .text("ref", &it.reference)

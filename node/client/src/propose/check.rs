@@ -132,7 +132,7 @@ pub(super) fn amended(
     in_force: &InForce,
     now: u64,
 ) -> Result<ConstitutionV1, Failure> {
-    let mut check = Check {
+    let check = Check {
         repository: in_force.named_repository(&check.repository)?,
         ..check.clone()
     };
@@ -151,6 +151,13 @@ pub(super) fn amended(
             .then_some(next)
             .ok_or_else(|| usage(&text).hint("redlatch constitution lists the checks"));
     }
+    next.checks.push(completed(check, in_force)?);
+    check_usable(&next, in_force).map_err(|it| usage(&it))?;
+    Ok(next)
+}
+
+/// The record of a proposed check, with the default runners and defining paths.
+pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1, Failure> {
     if check.runners.is_empty() {
         check.runners = runners(in_force, &check.repository);
     }
@@ -161,9 +168,7 @@ pub(super) fn amended(
     if check.paths.is_empty() {
         check.paths = usual_paths(&check.command);
     }
-    next.checks.push(check.record().map_err(|it| usage(&it))?);
-    check_usable(&next.checks, in_force).map_err(|it| usage(&it))?;
-    Ok(next)
+    check.record().map_err(|it| usage(&it))
 }
 
 /// The enrolled runners of a repository.
@@ -177,13 +182,11 @@ fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
 }
 
 /// Refuses a new check that could never pass, or that the journal would refuse without naming it.
-pub(super) fn check_usable(checks: &[CheckV1], in_force: &InForce) -> Result<(), String> {
-    for check in checks
-        .iter()
-        .filter(|it| !in_force.constitution.checks.contains(it))
-    {
+pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<(), String> {
+    let is_new = |check: &&CheckV1| in_force.constitution.all_checks().all(|it| it != *check);
+    for check in next.all_checks().filter(is_new) {
         let (name, repository) = (&check.name, &check.repository);
-        let siblings = || checks.iter().filter(|it| it.repository == *repository);
+        let siblings = || next.all_checks().filter(|it| it.repository == *repository);
         let enrolled = runners(in_force, repository.as_str());
         if let Some(other) = check
             .runners

@@ -130,7 +130,7 @@ pub(super) fn edited(
             ));
         }
     }
-    super::check::check_usable(&next.checks, in_force).map_err(usage)?;
+    super::check::check_usable(&next, in_force).map_err(usage)?;
     // A prefix that is already in force must not block another amendment.
     let known = flaws(current);
     for flaw in flaws(&next) {

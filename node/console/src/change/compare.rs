@@ -148,7 +148,7 @@ impl Range {
         let checks = view
             .rules
             .iter()
-            .flat_map(|it| it.constitution.checks_of(&self.branch));
+            .flat_map(|it| it.constitution.possible_checks_of(&self.branch));
         Ok(Comparison {
             range: self.clone(),
             repository,

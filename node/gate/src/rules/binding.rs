@@ -238,6 +238,7 @@ pub(crate) mod tests {
             effects: vec![],
             base_optional: None,
             redefined_checks: Vec::new(),
+            blocks: Vec::new(),
             waived_checks: Vec::new(),
             pull_request_optional: None,
         }
@@ -261,6 +262,7 @@ pub(crate) mod tests {
                 state_time: 1,
             },
             effect_deadline: 2,
+            blocks: Vec::new(),
         }
     }
 

@@ -1,22 +1,29 @@
 //! Compares the receipts of a landing with the checks that the constitution requires.
 
 use redlatch_types::PublicKey;
-use redlatch_types::records::{GateReceiptV1, LandPayload};
+use redlatch_types::records::{BlockScopeV1, CheckV1, GateReceiptV1, LandPayload};
 
-use super::{Case, Report};
+use super::{Case, LandingRefs, Quarantine, Report};
 
 /// Adds a sentence for each required check. `passed` are the receipts that count for this verifier, with their signers.
-/// `paths` differ between the candidate and its base.
-pub(super) fn judge(
+pub(super) async fn judge(
+    quarantine: &Quarantine,
     case: &Case,
     land: &LandPayload,
+    landing: LandingRefs<'_>,
     passed: &[(PublicKey, GateReceiptV1)],
-    paths: &[String],
     report: &mut Report,
-) {
+) -> Result<(), String> {
     let intent = case.intent();
     let base = land.base_commit(intent.base_optional.as_ref());
-    for (check, runners) in &case.checks {
+    let paths = quarantine
+        .paths_against_base(intent, landing, &base.0)
+        .await?;
+    let scopes = quarantine
+        .resolve_blocks(&case.blocks, landing.candidate, &paths)
+        .await?;
+    let unneeded = judge_blocks(case, land, &scopes, report);
+    for (check, runners) in case.checks.iter().filter(|(it, _)| !unneeded.contains(&it)) {
         let name = &check.name;
         if intent.waived_checks.contains(name) {
             report.against.push(format!("check {name} is waived"));
@@ -32,6 +39,11 @@ pub(super) fn judge(
             ));
             continue;
         };
+        if checked.blocks != scopes {
+            report.against.push(format!(
+                "the runner of check {name} has signed other touched blocks or resolution hashes"
+            ));
+        }
         // The intent repeats the receipt that the journal has recorded. The evidence can contain others.
         let is_declared = checked.is_redefined && intent.redefined_checks.contains(name);
         match check.first_defining(paths.iter().map(String::as_str)) {
@@ -42,4 +54,34 @@ pub(super) fn judge(
             None => report.seen.push(format!("no path that defines check {name} has changed")),
         }
     }
+    Ok(())
+}
+
+/// Compares the intent's block receipts with this verifier's own scopes. Returns the checks of the untouched blocks.
+fn judge_blocks<'a>(
+    case: &'a Case,
+    land: &LandPayload,
+    scopes: &[BlockScopeV1],
+    report: &mut Report,
+) -> Vec<&'a CheckV1> {
+    let mut unneeded = Vec::new();
+    for (block, scope) in case.blocks.iter().zip(scopes) {
+        let name = &block.name;
+        let is_needed = scope.is_touched && block.checks_of(&land.resource).next().is_some();
+        match case
+            .intent()
+            .blocks
+            .iter()
+            .find(|it| it.scope.name == *name)
+        {
+            None if !is_needed => unneeded.extend(&block.checks),
+            Some(it) if it.scope == *scope => report
+                .seen
+                .push(format!("block {name} has the files of its receipt")),
+            _ => report.against.push(format!(
+                "the intent has no receipt for the files of block {name}"
+            )),
+        }
+    }
+    unneeded
 }

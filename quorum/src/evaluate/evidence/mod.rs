@@ -126,12 +126,7 @@ impl EvidenceEvaluator {
         }
         report.against.extend(self.receipts.missing(passed.len()));
         if !case.checks.is_empty() {
-            let base = land.base_commit(case.intent().base_optional.as_ref());
-            let paths = self
-                .quarantine
-                .paths_against_base(case.intent(), landing, &base.0)
-                .await?;
-            checks::judge(case, land, &passed, &paths, &mut report);
+            checks::judge(&self.quarantine, case, land, landing, &passed, &mut report).await?;
         }
         let kinds = self
             .attestations

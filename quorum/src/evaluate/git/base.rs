@@ -1,10 +1,13 @@
 //! Finds the commit with which a candidate is compared, and shows other evaluators the difference.
 
-use redlatch_types::records::SovereignActionIntentV1;
+use redlatch_types::records::{BlockScopeV1, BlockV1, SovereignActionIntentV1};
 
 use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine, walk};
 use crate::evaluate::Case;
+
+/// Most bytes of the list of the files in a candidate.
+const LISTING_BYTES_MAX: u64 = 64 << 20;
 
 /// What a candidate adds, as text.
 pub(in crate::evaluate) struct Patch {
@@ -63,6 +66,37 @@ impl Quarantine {
             Ok(paths)
         };
         paths.await.map_err(|fault: GitFault| fault.to_string())
+    }
+
+    /// The blocks in a fetched candidate, which differs from its base in these paths.
+    ///
+    /// # Errors
+    /// A sentence that says why git does not list the files.
+    pub(in crate::evaluate) async fn resolve_blocks(
+        &self,
+        blocks: &[BlockV1],
+        new: &ObjectId,
+        changed: &[String],
+    ) -> Result<Vec<BlockScopeV1>, String> {
+        if blocks.is_empty() {
+            return Ok(Vec::new());
+        }
+        let git = self.git(new.format()).await.map_err(|it| it.to_string())?;
+        let listing = git
+            .read(
+                "ls-tree",
+                &["ls-tree", "-r", "-z", &new.to_string()],
+                LISTING_BYTES_MAX,
+            )
+            .await;
+        let listing = listing
+            .map_err(|it| it.to_string())?
+            .ok_or("the candidate has too many files")?;
+        let listing = String::from_utf8_lossy(&listing);
+        Ok(blocks
+            .iter()
+            .map(|it| it.resolve(changed, &listing))
+            .collect())
     }
 
     /// The messages and the difference of a landing. `None` if they have more than `bytes_max` bytes.

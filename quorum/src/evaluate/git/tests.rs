@@ -1,5 +1,7 @@
 //! Tests the evaluators `git` and `evidence` on real repositories in temporary folders.
 
+mod blocks;
+
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
@@ -740,6 +742,7 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
             base_commit: Bytes(bytes(&old)),
             is_redefined,
             request_id: EventId(Digest::ZERO),
+            blocks: Vec::new(),
         };
         let file = receipt(&new, &key(runner), |it| it.check_optional = Some(checked));
         attach(&world, &file);

@@ -4,8 +4,8 @@ use maud::{Markup, html};
 use redlatch_client::in_force::InForce;
 use redlatch_journal::summary::{head, terms_of};
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AutonomyGrantV1, ClientIdentityV1, GrantPayload, KeyPayload,
-    ResetPayload, RosterPayload, SovereignActionIntentV1, SubjectPayload,
+    ActionPayload, AmendPayload, AutonomyGrantV1, BlockPayload, ClientIdentityV1, GrantPayload,
+    KeyPayload, ResetPayload, RosterPayload, SovereignActionIntentV1, SubjectPayload,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, GrantId, IntentDigest, SubjectId};
@@ -146,6 +146,17 @@ fn terms(payload: &ActionPayload) -> Terms {
     named.collect()
 }
 
+fn block_in_force(change: &BlockPayload, rules: &InForce) -> Terms {
+    let block = match change {
+        BlockPayload::Ratify(it) => rules.constitution.block(&it.branch.repository, &it.name),
+        BlockPayload::Archive(repository, name) => rules.constitution.block(repository, name),
+    };
+    let ratified = block.cloned().map(BlockPayload::Ratify);
+    ratified.map_or_else(Vec::new, |it| {
+        terms(&ActionPayload::BlockChange(Box::new(it)))
+    })
+}
+
 /// The terms in force that the payload concerns, and those that replace them.
 fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
     let one = |name: &str, value: &dyn ToString| vec![(name.to_owned(), value.to_string())];
@@ -155,6 +166,7 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
                 constitution: rules.constitution.clone(),
             })))
         }
+        ActionPayload::BlockChange(change) => block_in_force(change, rules),
         ActionPayload::VerifierSetChange(_) => terms(&ActionPayload::VerifierSetChange(
             rules.roster.verifiers.clone(),
         )),

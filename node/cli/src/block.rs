@@ -1,0 +1,122 @@
+//! `redlatch block`.
+
+use clap::{Args, Subcommand};
+use redlatch_client::answer::{Blocks, ListedBlock};
+use redlatch_client::propose::{Block, CHECK_SECONDS, Change, Check};
+use redlatch_terminal::proposal::Proposal;
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::Name;
+
+/// Named parts of a repository.
+#[derive(Subcommand)]
+pub(crate) enum BlockCommand {
+    /// List the blocks, and how many of their receipts are fresh.
+    List,
+    /// Propose a block, or replace the block of this name. Persons decide.
+    Ratify(Box<Ratify>),
+    /// Propose to end a block and its checks. Persons decide.
+    Archive(Named),
+}
+
+/// A proposal about one block.
+#[derive(Args)]
+pub(crate) struct Named {
+    /// Name of the block, such as payments.
+    name: Name,
+    /// The repository. Not needed if the organism has only one.
+    #[arg(long, value_name = "NAME")]
+    repository: Option<Name>,
+    #[command(flatten)]
+    proposal: Proposal,
+}
+
+/// The paths and the checks of a block.
+#[derive(Args)]
+pub(crate) struct Ratify {
+    #[command(flatten)]
+    block: Named,
+    /// A file or folder of the block; may be repeated.
+    #[arg(long = "path", value_name = "PATTERN", required = true)]
+    paths: Vec<String>,
+    /// A check for landings that touch the block, such as "audit=make audit"; may be repeated.
+    #[arg(long = "check", value_name = "NAME=COMMAND", required = true, value_parser = named_command)]
+    checks: Vec<(Name, String)>,
+    /// The branch whose receipts are listed. The checks apply to all branches.
+    #[arg(long, value_name = "NAME", default_value = "main")]
+    branch: String,
+    /// How long each command may run.
+    #[arg(long, value_name = "SECONDS", default_value_t = CHECK_SECONDS)]
+    time_limit: u64,
+    /// A runner whose receipts count; may be repeated. Default: all runners of the repository.
+    #[arg(long = "runner", value_name = "NAME")]
+    runners: Vec<String>,
+    /// A file or folder that defines the checks; may be repeated. Default: as for `propose check`.
+    #[arg(long, value_name = "PATTERN")]
+    defined_by: Vec<String>,
+}
+
+fn named_command(text: &str) -> Result<(Name, String), String> {
+    let (name, command) = text.split_once('=').ok_or("write NAME=COMMAND")?;
+    Ok((
+        Name::new(name).map_err(|it| it.to_string())?,
+        command.to_owned(),
+    ))
+}
+
+pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
+    let (proposal, change) = match command {
+        BlockCommand::List => {
+            return common.print(&common.client("operator")?.blocks().await?, table);
+        }
+        BlockCommand::Archive(it) => (it.proposal, Change::ArchiveBlock(it.repository, it.name)),
+        BlockCommand::Ratify(it) => {
+            let checks = it.checks.iter().map(|(name, command)| Check {
+                name: name.to_string(),
+                command: command.clone(),
+                time_limit: it.time_limit,
+                runners: it.runners.clone(),
+                paths: it.defined_by.clone(),
+                ..Check::default()
+            });
+            let block = Block {
+                checks: checks.collect(),
+                repository: it.block.repository,
+                name: it.block.name,
+                branch: it.branch,
+                paths: it.paths,
+            };
+            (it.block.proposal, Change::RatifyBlock(block))
+        }
+    };
+    proposal.submit(&change, common).await
+}
+
+fn table(answer: &Blocks) -> String {
+    if answer.blocks.is_empty() {
+        return "there are no blocks; redlatch block ratify proposes one\n".to_owned();
+    }
+    let row = |it: &ListedBlock| {
+        let stale = it.checks.iter().filter(|it| it.receipt.is_none());
+        vec![
+            it.repository.clone(),
+            it.name.clone(),
+            it.paths.join(" "),
+            it.boundary_version.to_string(),
+            it.contract_version.to_string(),
+            it.summary.clone(),
+            Vec::from_iter(stale.map(|it| it.name.as_str())).join(" "),
+        ]
+    };
+    output::table(
+        &[
+            "REPOSITORY",
+            "BLOCK",
+            "PATHS",
+            "BOUNDARY",
+            "CONTRACT",
+            "RECEIPTS",
+            "NOT FRESH",
+        ],
+        &Vec::from_iter(answer.blocks.iter().map(row)),
+    )
+}

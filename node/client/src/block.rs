@@ -1,0 +1,65 @@
+//! Lists the blocks, and says which of their receipts are fresh.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::Canonical;
+use redlatch_types::records::{BlockReceiptV1, BlockV1, ConstitutionV1};
+
+use crate::answer::{BlockCheck, Blocks, ListedBlock};
+use crate::client::Client;
+use crate::failure::Failure;
+
+impl Client {
+    /// The ratified blocks with their fresh receipts, as one node reports them.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn blocks(&self) -> Result<Blocks, Failure> {
+        let client = &self.for_call().await?;
+        list(client, &client.in_force().await?.constitution).await
+    }
+}
+
+/// Like [`Client::blocks`], for a caller that has the constitution. Without blocks it asks no node.
+///
+/// # Errors
+/// [`Failure`] if no node answers.
+pub async fn list(client: &Client, constitution: &ConstitutionV1) -> Result<Blocks, Failure> {
+    let ratified = Vec::from_iter(constitution.blocks.iter().filter(|it| !it.is_archived()));
+    let branches = BTreeSet::from_iter(ratified.iter().map(|it| it.branch.id()));
+    let mut fresh = BTreeMap::new();
+    for branch in branches {
+        let state = client.ask(async |left| client.nodes.resource(branch, left).await);
+        fresh.insert(branch, state.await?.block_receipts);
+    }
+    let blocks = ratified
+        .iter()
+        .map(|it| listed(it, &fresh[&it.branch.id()]))
+        .collect();
+    Ok(Blocks { blocks })
+}
+
+fn listed(block: &BlockV1, fresh: &[Vec<u8>]) -> ListedBlock {
+    let mut receipts = fresh
+        .iter()
+        .filter_map(|it| BlockReceiptV1::from_canonical(it).ok());
+    let receipt = receipts.find(|it| block.has_scope(&it.scope) && !it.checks.is_empty());
+    let passed = BTreeMap::from_iter(receipt.iter().flat_map(|it| it.checks.clone()));
+    let checks = Vec::from_iter(block.checks.iter().map(|it| BlockCheck {
+        name: it.name.to_string(),
+        command: it.command.to_string(),
+        receipt: passed.get(&it.name).map(ToString::to_string),
+    }));
+    let count = checks.iter().filter(|it| it.receipt.is_some()).count();
+    ListedBlock {
+        repository: block.branch.repository.to_string(),
+        name: block.name.to_string(),
+        branch: block.branch.reference.to_string(),
+        paths: block.paths.iter().map(ToString::to_string).collect(),
+        boundary_version: block.boundary_version.into(),
+        contract_version: block.contract_version.into(),
+        resolution_hash: receipt.map(|it| it.scope.resolution_hash.to_string()),
+        summary: format!("{count} of {} required receipts are fresh", checks.len()),
+        checks,
+    }
+}

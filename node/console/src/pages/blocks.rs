@@ -1,0 +1,72 @@
+//! The map of the blocks: the parts of each repository, and which of their receipts are fresh.
+
+use maud::{Markup, html};
+use redlatch_client::answer::{Blocks, ListedBlock};
+
+use crate::ConsoleContext;
+use crate::html::{Tone, badge, list, plain, short_id, table};
+
+pub(super) fn parts(context: &ConsoleContext) -> Markup {
+    let view = context.live();
+    map(view.blocks.as_ref().filter(|_| view.is_current()))
+}
+
+fn map(answer: Option<&Blocks>) -> Markup {
+    html! {
+        div #live {
+            @if let Some(answer) = answer {
+                @if answer.blocks.is_empty() { p.empty { "There are no blocks. " code { "redlatch block ratify" } " proposes one." } }
+                @for block in &answer.blocks { (card(block)) }
+            } @else {
+                p.warning { "No node has said which receipts are fresh." }
+            }
+        }
+    }
+}
+
+fn card(block: &ListedBlock) -> Markup {
+    let is_fresh = block.checks.iter().all(|it| it.receipt.is_some());
+    let tone = if is_fresh { Tone::Good } else { Tone::Doubt };
+    let checks = block.checks.iter().map(|it| {
+        let receipt = match &it.receipt {
+            Some(digest) => html! { (badge(Tone::Good, "fresh")) " " (short_id(digest)) },
+            None => badge(Tone::Doubt, "missing or stale"),
+        };
+        [
+            html! { (plain(&it.name)) },
+            html! { code { (plain(&it.command)) } },
+            receipt,
+        ]
+    });
+    html! {
+        section.card {
+            h2 { (plain(&block.repository)) ": " (plain(&block.name)) " " (badge(tone, &block.summary)) }
+            p { code { (list(&block.paths)) } }
+            p.quiet { (plain(&block.branch)) " · boundary " (block.boundary_version.0) " · contract " (block.contract_version.0) }
+            (table(["Check", "Command", "Receipt"], checks))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shows_a_block_as_text_and_never_hides_a_missing_answer() {
+        let answer = serde_json::json!({ "blocks": [{
+            "repository": "app", "name": "pay", "branch": "main", "paths": ["<b>"], "boundary_version": "1", "contract_version": "1",
+            "checks": [{ "name": "audit", "command": "<i>" }], "summary": "0 of 1 required receipts are fresh",
+        }] });
+        let page = map(Some(&serde_json::from_value(answer).unwrap())).into_string();
+        for part in [
+            "&lt;b&gt;",
+            "&lt;i&gt;",
+            "0 of 1 required",
+            "missing or stale",
+        ] {
+            assert!(page.contains(part), "no {part:?} in {page}");
+        }
+        assert!(map(None).into_string().contains("No node has said"));
+    }
+}

@@ -1,0 +1,43 @@
+//! A block, from its ratification to its archival.
+
+use super::{Checkout, REFUSED, STEP_TIMEOUT, eventually};
+
+/// Proposes a change of a block, approves it, and waits until the list has `expected`.
+fn change(clone: &Checkout, line: &str, expected: &str) {
+    let proposed = clone.json("operator", &format!("block {line}"));
+    let intent = proposed["intent"].as_str().expect("a digest");
+    clone.json("approver", &format!("approve {intent} --yes"));
+    wait_for_list(clone, expected);
+}
+
+fn wait_for_list(clone: &Checkout, expected: &str) {
+    eventually(expected, STEP_TIMEOUT, || {
+        clone.run("block list").out.contains(expected).then_some(())
+    });
+}
+
+pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout) {
+    change(
+        clone,
+        "ratify pay --path pay.* --check rules=sh<pay.rules",
+        "0 of 1 required receipts are fresh",
+    );
+    // The block's check would fail here, because its file is missing.
+    clone.commit("elsewhere", "1\n");
+    clone.run("land").assert_exit(0, &[]);
+
+    clone.commit("pay.rules", "echo wrong; false\n");
+    clone
+        .run("land")
+        .assert_exit(REFUSED, &["check pay/rules has failed"]);
+    clone.commit("pay.rules", "echo right\n");
+    clone
+        .run("land")
+        .assert_exit(0, &["check pay/rules: passed"]);
+    wait_for_list(clone, "1 of 1 required receipts are fresh");
+
+    clone.commit("pay.rules", "echo later\n");
+    let waiting = clone.landing("--waive pay/rules", "0 of 1 persons approve");
+    change(clone, "archive pay", "there are no blocks");
+    waiting.assert_exit(REFUSED, &["stale_scope"]);
+}
