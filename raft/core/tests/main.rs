@@ -10,6 +10,7 @@ mod approval_text;
 mod approvals;
 mod authorize;
 mod bindings;
+mod blocks;
 mod boot;
 mod bounds;
 mod calls;

@@ -6,15 +6,19 @@
 
 pub(super) mod branches;
 pub(super) mod close;
+pub(super) mod delegation;
 pub(super) mod delivery;
 pub(super) mod intake;
+pub(super) mod panels;
 pub(super) mod people;
 pub(super) mod proof;
 pub(super) mod readiness;
 pub(super) mod red;
 mod replay;
 pub(super) mod rules;
+pub(super) mod runs;
 mod sequences;
+pub(super) mod stopped_runs;
 
 use redlatch_journal::mission::NextAct;
 use redlatch_types::command::RawCommand;

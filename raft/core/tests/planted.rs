@@ -6,9 +6,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use redlatch_journal::planted::Bug;
 
 use super::{
-    added_pins, admissions, authorize, bindings, boot, checks, deciders, declines, gates, genesis,
-    governance, human, invariants, laws, missions, passkeys, positive, proof, recorded_approvals,
-    recovery, red, rollback, root,
+    added_pins, admissions, authorize, bindings, blocks, boot, checks, deciders, declines, gates,
+    genesis, governance, human, invariants, laws, missions, passkeys, positive, proof,
+    recorded_approvals, recovery, red, rollback, root,
 };
 
 /// The test that must fail with this bug.
@@ -170,7 +170,7 @@ Bug::TagsMove => gates::a_landing_creates_a_tag_and_moves_no_tag_or_fence,
     }
 }
 
-/// The same for the bugs in missions. A bug without a test of its own gets a test that passes.
+/// The same for the bugs in missions.
 fn mission_bug_noticed_by(bug: Bug) -> fn() {
     use missions::{branches, close, intake, people, proof, readiness, red};
     match bug {
@@ -211,6 +211,36 @@ fn mission_bug_noticed_by(bug: Bug) -> fn() {
         Bug::AnybodyRecords | Bug::RecordedEarly => {
             close::ksp_g11_an_operator_confirms_records_of_ended_missions_only
         }
+        run_bug => run_bug_noticed_by(run_bug),
+    }
+}
+
+/// The same for the bugs in runs and blocks. A bug without a test of its own gets a test that passes.
+fn run_bug_noticed_by(bug: Bug) -> fn() {
+    use missions::{delegation, panels, runs, stopped_runs};
+    match bug {
+        Bug::RunIgnoresRed => {
+            stopped_runs::a_red_ends_a_run_in_each_phase_and_its_reset_dispatches_another
+        }
+        Bug::RunStartsTwice | Bug::RunDeliversTwice => {
+            runs::prd_n06_an_execution_has_one_start_and_one_result
+        }
+        Bug::OldRunReports => runs::refuses_a_result_for_an_old_attempt_and_an_empty_change,
+        Bug::AnybodyReviews => {
+            runs::prd_n20_only_a_confirmed_reviewer_judges_the_checked_commit_once
+        }
+        Bug::LandsUnreviewed => runs::only_the_checked_and_reviewed_commit_lands,
+        Bug::RunEndsInFlight => stopped_runs::only_the_gate_ends_a_run_whose_landing_is_claimed,
+        Bug::RunOverBudget => runs::a_budget_that_ends_during_a_run_prevents_only_the_next_one,
+        Bug::ClosesUncleaned => runs::a_run_lands_and_its_mission_completes_only_after_the_cleanup,
+        Bug::PanelRevealsEarly => panels::each_answer_is_sealed_before_any_is_shown,
+        Bug::DelegationWidens => {
+            delegation::a_delegation_has_fewer_paths_less_budget_and_the_same_judges
+        }
+        Bug::BlockUnchecked => blocks::a_landing_that_touches_a_block_needs_its_checks,
+        Bug::StaleBlockLands => blocks::a_changed_block_makes_open_candidates_stale,
+        Bug::StaleReceiptIsFresh => blocks::a_receipt_is_fresh_until_its_files_or_versions_change,
+        Bug::AmendmentChangesBlocks => blocks::only_persons_change_blocks_and_each_must_be_valid,
         _ => || (),
     }
 }
@@ -333,6 +363,21 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::DeliversUnchecked
         | Bug::TagsMove
         | Bug::AnyHeadAdopted
+        | Bug::RunIgnoresRed
+        | Bug::RunStartsTwice
+        | Bug::RunDeliversTwice
+        | Bug::OldRunReports
+        | Bug::AnybodyReviews
+        | Bug::LandsUnreviewed
+        | Bug::RunEndsInFlight
+        | Bug::RunOverBudget
+        | Bug::ClosesUncleaned
+        | Bug::PanelRevealsEarly
+        | Bug::DelegationWidens
+        | Bug::BlockUnchecked
+        | Bug::StaleBlockLands
+        | Bug::StaleReceiptIsFresh
+        | Bug::AmendmentChangesBlocks
         | Bug::StopPathUntested => &[],
     }
 }

@@ -12,6 +12,7 @@
 //! REDs.
 
 use std::collections::{HashSet, VecDeque};
+use std::fmt::Debug;
 use std::panic::catch_unwind;
 
 use redlatch_journal::authority::{EffectStage, LatchState, TransactionStage};
@@ -227,9 +228,9 @@ fn perform(world: &mut World, act: &Act) {
 }
 
 /// Prints the acts that broke a rule.
-struct PrintIfBroken<'a>(&'a [Act]);
+pub(super) struct PrintIfBroken<'a, A: Debug>(pub(super) &'a [A]);
 
-impl Drop for PrintIfBroken<'_> {
+impl<A: Debug> Drop for PrintIfBroken<'_, A> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.0.iter().for_each(|act| println!("  {act:?}"));
@@ -237,17 +238,26 @@ impl Drop for PrintIfBroken<'_> {
     }
 }
 
-/// The state after the last of these acts. Checks every event on the way, and that the events alone
-/// lead to the same state.
+/// The state after the last of these acts.
 fn state_after(world: &mut World, before: &Authority, acts: &[Act]) -> Authority {
     let _print = PrintIfBroken(acts);
+    let act = acts.last().expect("a path has an act");
+    checked_step(world, before, |it| perform(it, act), |_, _| {})
+}
+
+/// The state after an act. Checks every event on the way, and that the events alone lead to the same state.
+/// `observe` gets each event with the state before it.
+pub(super) fn checked_step<T>(
+    world: &mut World,
+    before: &Authority,
+    act: impl FnOnce(&mut World) -> T,
+    mut observe: impl FnMut(&Authority, &Event),
+) -> Authority {
     world.entries.clear();
     world.leaves.clear();
     world.events.clear();
     world.state.authority = before.clone();
-    if let Some(act) = acts.last() {
-        perform(world, act);
-    }
+    act(world);
     let mut replayed = State {
         authority: before.clone(),
         ..State::new()
@@ -255,6 +265,7 @@ fn state_after(world: &mut World, before: &Authority, acts: &[Act]) -> Authority
     for leaf in &world.leaves {
         let before = replayed.authority.clone();
         let event = replayed.replay(leaf).expect("every leaf must decode");
+        observe(&before, &event);
         if let Event::Mission(event) = &event {
             check_event(&before, event, &replayed.authority);
         }

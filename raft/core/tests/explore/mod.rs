@@ -18,6 +18,7 @@ mod model;
 mod pack;
 mod past;
 mod rules;
+mod runs;
 mod scenario;
 mod shape;
 mod step;

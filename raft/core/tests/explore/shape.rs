@@ -67,6 +67,8 @@ impl Shape {
             checks: _,
             // The same for the reports of gates. `gates.rs` tests them.
             gates: _,
+            // The same for blocks. `runs.rs` explores them.
+            block_receipts: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

@@ -80,3 +80,24 @@ fn a_repeat_of_any_command_of_a_mission_changes_nothing() {
         assert_eq!(digest_without_audits(&world), before);
     }
 }
+
+#[test]
+fn a_panel_and_its_runs_survive_a_snapshot_and_a_repeat_after_each_entry() {
+    let mut world = panels::with_panel(work_contract(|_| {}));
+    panels::all_answer(&mut world);
+    panels::choose(&mut world, "reviewer", ReviewVerdict::Approve).unwrap();
+    world
+        .act_as("agent", delegation::delegation(|_| {}))
+        .unwrap();
+    world.run_until(RunPhase::Landed);
+    runs::take_over(&mut world).unwrap();
+    world.run_until(RunPhase::Landed);
+    assert_replays(&world);
+    let mut state = State::new();
+    for (position, entry) in world.entries.iter().enumerate() {
+        apply(&mut state, 2 * position, entry);
+        state = State::from_bytes(&state.to_bytes()).expect("the snapshot must decode");
+        apply(&mut state, 2 * position + 1, entry);
+    }
+    assert_eq!(state.authority.missions, world.state.authority.missions);
+}

@@ -50,6 +50,7 @@ impl World {
             definition_digest: request.definition_digest,
             base_commit: request.base_commit().clone(),
             is_redefined: false,
+            blocks: Vec::new(),
             request_id: self.state.authority.checks[&request.job_id()].request_id,
         };
         let answer = |it: &mut GateReceiptV1| {

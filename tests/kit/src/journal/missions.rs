@@ -25,6 +25,8 @@ pub fn contract(phase: StepPhase, method: ProofMethod, target: &str, expected: &
         target: Text::lossy(target),
         expected: Text::lossy(expected),
         verifiers,
+        task_optional: None,
+        terms: StepTermsV1::default(),
     }
 }
 

@@ -28,12 +28,15 @@ mod missions;
 mod organism;
 mod persons;
 mod recovery;
+mod runs;
 mod stops;
 #[allow(
     unused_imports,
     reason = "not every user of this world has persons decide or changes the organism"
 )]
-pub use {checks::*, histories::*, missions::*, organism::*, persons::*, recovery::*, stops::*};
+pub use {
+    checks::*, histories::*, missions::*, organism::*, persons::*, recovery::*, runs::*, stops::*,
+};
 
 pub const START: u64 = 1_800_000_000_000;
 pub const MINUTE: u64 = limits::MINUTE_MS;

@@ -1,0 +1,246 @@
+//! A mission whose landing workers make, and what its parties do in each phase of a run.
+
+use redlatch_journal::mission::Run;
+
+use super::*;
+
+/// The mission of [`World::with_work`].
+pub const WORK: MissionNumber = MissionNumber(1);
+/// The agents besides those of [`parties`], with their keys.
+const CREW: [(&str, u8); 3] = [("worker", 40), ("fallback", 41), ("reviewer", 42)];
+
+/// A landing on `main` with three attempts, after `change` has altered its terms.
+pub fn work_contract(change: impl FnOnce(&mut WorkTermsV1)) -> ContractV1 {
+    let mut work = WorkTermsV1 {
+        branch: GitRef {
+            repository: id("repo"),
+            reference: Text::lossy(MAIN),
+        },
+        workers: vec![id("worker"), id("fallback")],
+        reviewers: vec![id("reviewer")],
+        checks: vec![id("unit")],
+        paths: vec![Text::lossy("src")],
+        attempts: 3,
+        cost: 10,
+        time_limit_seconds: 60,
+        capabilities: Vec::new(),
+        hosts: Vec::new(),
+    };
+    change(&mut work);
+    let mut step = contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done");
+    step.task_optional = Some(LongText::lossy("repair the test"));
+    step.terms.work_optional = Some(Box::new(work));
+    step
+}
+
+/// This step, and Alice's acceptance.
+pub fn brief_with_step(step: ContractV1) -> BriefV1 {
+    let acceptance = contract(StepPhase::Acceptance, ProofMethod::Judgement, "src", "yes");
+    BriefV1 {
+        steps: vec![step, acceptance],
+        ..brief()
+    }
+}
+
+/// An answer with one finding.
+pub fn review_answer(verdict: ReviewVerdict) -> ReviewV1 {
+    ReviewV1 {
+        verdict,
+        summary: LongText::lossy("read it"),
+        findings: vec![Text::lossy("a finding")],
+    }
+}
+
+/// The result of a run with this commit.
+pub fn run_result(commit: u8) -> RunActV1 {
+    RunActV1::Deliver(Bytes(vec![commit; 20]), DebriefV1::default())
+}
+
+fn key_of(subject: &str) -> u8 {
+    let others = [
+        ("agent", AGENT),
+        ("other", OTHER_AGENT),
+        ("runner", RUNNER),
+        ("alice", OWNER),
+    ];
+    let found = CREW.iter().chain(&others).find(|it| it.0 == subject);
+    found.expect("the subject must have a key").1
+}
+
+impl World {
+    /// An organism with two workers, a reviewer, a runner and [`unit_check`].
+    pub fn with_crew() -> World {
+        let mut parties = parties();
+        let agents = CREW.into_iter().map(|(name, _)| (name, ActorKind::Agent));
+        for (name, actor_kind) in agents.chain([("runner", ActorKind::Runner)]) {
+            parties.subjects.push(Subject {
+                subject_id: id(name),
+                actor_kind,
+                public_key: key(key_of(name)).public_key(),
+            });
+        }
+        let mut world = World::with_parties(parties, limits::RUN_LEVEL);
+        world.ok(world.pulse(world.now()));
+        world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
+        world
+    }
+
+    /// The same organism, in which the mission [`WORK`] is at this step.
+    pub fn with_work(step: ContractV1) -> World {
+        let mut world = World::with_crew();
+        world.start_mission(brief_with_step(step));
+        world
+    }
+
+    /// The number of the mission in the slot.
+    fn working(&self) -> MissionNumber {
+        self.state.authority.mission_in_slot().unwrap_or(WORK)
+    }
+
+    /// The last run of the mission in the slot.
+    pub fn last_run(&self) -> Run {
+        let run = self.mission(self.working()).work.run.clone();
+        run.expect("a run must be dispatched")
+    }
+
+    /// Lets time pass while the stop path stays proven.
+    pub fn pass_seconds(&mut self, seconds: u64) {
+        self.tick(self.now() + seconds * 1_000);
+        self.ok(self.pulse(self.now()));
+    }
+
+    /// A subject acts on the mission in the slot.
+    pub fn act_as(&mut self, subject: &str, act: MissionActV1) -> Result<(), Refusal> {
+        let command = self.act_command(key_of(subject), subject, self.working(), act);
+        self.apply(command).reply.map(drop)
+    }
+
+    /// A subject reports about the run or panel with this id.
+    pub fn report_about(
+        &mut self,
+        id: Digest,
+        subject: &str,
+        act: RunActV1,
+    ) -> Result<(), Refusal> {
+        let command = MissionCommandV1 {
+            mission: self.working(),
+            head: 0,
+            act: MissionActV1::Run(id, Box::new(act)),
+        };
+        let command = self.mission_command(key_of(subject), subject, &command);
+        self.apply(command).reply.map(drop)
+    }
+
+    /// A subject reports about the last run.
+    pub fn report_as(&mut self, subject: &str, act: RunActV1) -> Result<(), Refusal> {
+        self.report_about(self.last_run().id, subject, act)
+    }
+
+    /// The head of `main`. It is commit 1 before the first landing.
+    pub fn run_base(&self) -> Bytes {
+        let head = self.state.authority.head_of(&self.last_run().terms.branch);
+        head.cloned().unwrap_or(Bytes(vec![1; 20]))
+    }
+
+    /// A subject judges the commit of the last run.
+    pub fn review_as(&mut self, subject: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
+        let run = self.last_run();
+        let packet = run.packet.map_or(Digest::ZERO, |it| it.digest());
+        let act = RunActV1::Review(
+            run.commit.unwrap_or_default(),
+            packet,
+            review_answer(verdict),
+        );
+        self.report_as(subject, act)
+    }
+
+    /// The proposal of the mission's agent to land a commit on `main`, with all receipts about that commit.
+    pub fn run_proposal(&self, commit: u8) -> ProposalV1 {
+        let agent = self.mission(self.working()).agent.as_str();
+        let mut proposal = self.proposal(agent, MAIN, self.run_base().0[0], commit);
+        let jobs = self.state.authority.checks.values();
+        let own = jobs.filter(|it| Some(&it.request.land) == proposal.payload.land());
+        proposal.evidence = own
+            .filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest()))
+            .collect();
+        proposal.evidence.sort();
+        (
+            proposal.expected_boundary_version,
+            proposal.expected_contract_version,
+        ) = self
+            .governance()
+            .constitution
+            .versions_for(&proposal.payload);
+        proposal.mission_id_optional = Some(self.working().id());
+        proposal
+    }
+
+    /// The commit of the last run.
+    pub fn run_commit(&self) -> u8 {
+        self.last_run()
+            .commit
+            .expect("the run must have a result")
+            .0[0]
+    }
+
+    /// A subject proposes a landing.
+    pub fn freeze_as(
+        &mut self,
+        subject: &str,
+        proposal: &ProposalV1,
+    ) -> Result<IntentDigest, Refusal> {
+        let command = self.freeze_command(key_of(subject), subject, proposal);
+        match self.apply(command).reply? {
+            Accepted::Frozen(intent) => Ok(intent),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// The mission's agent proposes the commit of the last run.
+    pub fn freeze_run(&mut self) -> Result<IntentDigest, Refusal> {
+        let agent = self.mission(self.working()).agent.clone();
+        self.freeze_as(agent.as_str(), &self.run_proposal(self.run_commit()))
+    }
+
+    /// Decides a frozen landing, and the gate moves the ref.
+    pub fn finish_landing(&mut self, intent: IntentDigest) -> TransactionId {
+        let commit = self.intent(intent).payload.land().expect("a landing").new.0[0];
+        let (id, marker) = self.commit(intent);
+        self.ok(self.claim(id, marker));
+        self.ok(self.outcome(id, marker, OutcomeKind::Done, commit));
+        id
+    }
+
+    /// Every party does its duty, until the last run is in this phase. Each run makes another commit.
+    #[track_caller]
+    pub fn run_until(&mut self, phase: RunPhase) {
+        let first = self.last_run();
+        let worker = first.worker.as_str();
+        for now in RunPhase::ALL
+            .iter()
+            .filter(|it| (first.phase..phase).contains(*it))
+        {
+            let done = match now {
+                RunPhase::Dispatching => self.report_as(worker, RunActV1::Start(self.run_base())),
+                RunPhase::Executing => {
+                    self.report_as(worker, run_result(self.mission(self.working()).head as u8))
+                }
+                RunPhase::Gate => {
+                    self.checked(self.run_proposal(self.run_commit()), |_| {});
+                    Ok(())
+                }
+                RunPhase::Review => self.review_as("reviewer", ReviewVerdict::Approve),
+                _ => self
+                    .freeze_run()
+                    .map(|it| self.finish_landing(it))
+                    .map(drop),
+            };
+            assert_eq!(done, Ok(()), "in the phase {now}");
+        }
+        let last = self.last_run();
+        assert!(
+            last.phase == phase || phase == RunPhase::Landed && last.id != first.id,
+            "{last:?}"
+        );
+    }
+}
