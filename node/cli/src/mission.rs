@@ -2,6 +2,7 @@
 
 mod person;
 mod text;
+mod watch;
 
 use std::path::PathBuf;
 
@@ -24,6 +25,14 @@ pub(crate) enum MissionCommand {
     Confirm(person::Confirm),
     /// Show what a mission waits for, which proof that needs, and who must act.
     Next {
+        /// The mission, such as m7. Default: the one that works now.
+        #[arg(value_parser = parse_number)]
+        mission: Option<MissionNumber>,
+    },
+    /// Print a mission's events and the live log of its runs, until it ends or a person must decide.
+    ///
+    /// Exit code 0: the mission is complete. 1: it has ended otherwise. 3: it waits for a person.
+    Watch {
         /// The mission, such as m7. Default: the one that works now.
         #[arg(value_parser = parse_number)]
         mission: Option<MissionNumber>,
@@ -63,6 +72,23 @@ pub(crate) enum MissionCommand {
         /// The new agent.
         agent: SubjectId,
     },
+    /// Keep a work note in the mission's record. It changes nothing else.
+    Note {
+        #[command(flatten)]
+        act: AgentAct,
+        /// The note.
+        text: String,
+    },
+    /// Give a part of the open run's work to another confirmed worker. The run ends, and the next one gets the debrief.
+    Delegate(Delegate),
+    /// Ask a founder whether the next mission receives these notes. The work waits for the answer.
+    CarryForward {
+        #[command(flatten)]
+        act: AgentAct,
+        /// What the next mission should know; may be repeated.
+        #[arg(long = "note", value_name = "TEXT", required = true)]
+        notes: Vec<String>,
+    },
     /// End your mission as failed.
     GiveUp {
         #[command(flatten)]
@@ -98,7 +124,7 @@ pub(crate) struct AgentAct {
 
 #[derive(Args)]
 pub(crate) struct New {
-    /// The brief, in TOML. It needs a goal, and one step with a test command.
+    /// The brief, in TOML. It needs a goal, and one step with a test command or with work for a worker.
     file: PathBuf,
     /// Only renew the readiness of this mission, because the old one has expired.
     #[arg(long, value_name = "MISSION", value_parser = parse_number)]
@@ -148,6 +174,24 @@ pub(crate) struct Branch {
     amount: u64,
     #[command(flatten)]
     contract: ContractOptions,
+}
+
+#[derive(Args)]
+pub(crate) struct Delegate {
+    #[command(flatten)]
+    act: AgentAct,
+    /// What to do.
+    #[arg(long, value_name = "TEXT")]
+    work: String,
+    /// A part of the step's paths that may change; may be repeated.
+    #[arg(long = "path", value_name = "PATTERN", required = true)]
+    paths: Vec<String>,
+    /// The worker. Default: the first fallback.
+    #[arg(long, value_name = "NAME")]
+    to: Option<SubjectId>,
+    /// How many runs may start. Default: half of the step's attempts.
+    #[arg(long, value_name = "NUMBER")]
+    attempts: Option<u64>,
 }
 
 /// What must be true, and how it is proven. Exactly one of the first four options says how.
@@ -246,6 +290,7 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
             answer.command = answer.command.map(|it| common.repeat_dir(&it));
             common.print(&answer, next_text)
         }
+        MissionCommand::Watch { mission } => watch::run(mission, common).await,
         MissionCommand::Show { mission } => {
             common.print(&agent()?.mission(mission).await?, report_text)
         }
@@ -302,6 +347,17 @@ impl MissionCommand {
                 amount,
                 purpose,
             } => (act, Act::Spend(amount, purpose)),
+            MissionCommand::Note { act, text } => (act, Act::Note(text)),
+            MissionCommand::CarryForward { act, notes } => (act, Act::CarryForward(notes)),
+            MissionCommand::Delegate(it) => {
+                let part = mission::Delegation {
+                    work: it.work,
+                    paths: it.paths,
+                    to: it.to,
+                    attempts: it.attempts,
+                };
+                (it.act, Act::Delegate(part))
+            }
             MissionCommand::GiveUp { act, reason } => (act, Act::GiveUp(reason)),
             MissionCommand::Assign { act, agent } => (act, Act::Assign(agent)),
             MissionCommand::Close(it) => {

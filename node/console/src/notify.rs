@@ -19,6 +19,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use hmac::{Hmac, Mac};
+use redlatch_client::mission::runs::stall_words;
 use redlatch_client::{Failure, escape};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file;
@@ -100,6 +101,8 @@ struct WaitingMission<'a> {
     agent: &'a str,
     /// What the persons do: `confirm` the scope, or `judge` a claim.
     next: &'a str,
+    /// Why the journal calls a founder, such as `attempts`.
+    stall: Option<&'a str>,
     /// Who can do that.
     persons: &'a [String],
     link: String,
@@ -313,11 +316,15 @@ fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> 
         goal: &mission.goal,
         agent: &mission.summary.agent,
         next: &mission.summary.next,
+        stall: mission.stall.map(|it| it.word()),
         persons: &mission.persons,
         link: format!("{origin}/missions/{number}"),
     };
     let (agent, next) = (data.agent, data.next);
-    let sentence = format!("mission {number} of {agent} waits for persons to {next}");
+    let cause = mission
+        .stall
+        .map_or_else(String::new, |it| format!(", because {}", stall_words(it).0));
+    let sentence = format!("mission {number} of {agent} waits for persons to {next}{cause}");
     body("mission.waiting", chat_text(&sentence, &data.link), data)
 }
 

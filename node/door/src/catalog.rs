@@ -147,7 +147,7 @@ pub(crate) static CATALOG: LazyLock<[Operation; 12]> = LazyLock::new(|| {
             "mission_next",
             Reads,
             mission::next,
-            "Says what a mission waits for, and names your next call.",
+            "Says what a mission waits for, and names your next call. Shows a run with its live log.",
         ),
         Operation::new(
             "mission_update",

@@ -89,7 +89,12 @@ impl Close {
 
 pub(super) async fn confirm(arguments: &Confirm, common: &Common) -> Done {
     let (mission, yes) = (arguments.mission, arguments.yes);
-    decide(mission, MissionDecision::Confirm, "", yes, common).await
+    decide(mission, MissionDecision::Confirm, "", yes, common).await?;
+    note(&common.repeat_dir(&format!(
+        "to follow it: redlatch mission watch {}",
+        mission.id()
+    )));
+    Ok(0)
 }
 
 pub(super) async fn answer(arguments: &Answer, common: &Common) -> Done {

@@ -1,10 +1,11 @@
 //! The texts of `redlatch mission`.
 
 use redlatch_client::answer::{
-    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, NextStep,
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun,
+    NextStep,
 };
 use redlatch_client::mission::show::{
-    CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, position, proof,
+    CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, position, proof, term_rows,
 };
 use redlatch_model::view::shorten;
 use redlatch_terminal::output;
@@ -52,6 +53,24 @@ fn with_stop(next: &str, stopped_by: Option<&str>) -> String {
     }
 }
 
+fn run_pairs(run: Option<&MissionRun>, received: Option<&String>) -> Vec<(&'static str, String)> {
+    let mut pairs = Vec::from_iter(received.map(|it| ("received note", it.clone())));
+    if let Some(run) = run {
+        let worker = run.worker.as_ref().map(|it| format!(" by {it}"));
+        pairs.push((
+            "run",
+            format!(
+                "{}, attempt {}{}",
+                run.phase,
+                run.attempt,
+                worker.unwrap_or_default()
+            ),
+        ));
+        pairs.extend(run.commit.clone().map(|it| ("commit", it)));
+    }
+    pairs
+}
+
 pub(super) fn next_text(answer: &NextStep) -> String {
     let mut pairs = vec![
         ("mission", answer.mission.clone()),
@@ -63,6 +82,11 @@ pub(super) fn next_text(answer: &NextStep) -> String {
             ("claim", contract.claim.clone()),
             ("proof", proof(contract)),
         ]);
+        pairs.extend(contract.task.clone().map(|it| ("task", it)));
+    }
+    pairs.extend(run_pairs(answer.run.as_ref(), answer.received.as_ref()));
+    for it in &answer.findings {
+        pairs.push(("note", format!("{} by {}: {}", it.change, it.by, it.note)));
     }
     let claimed = answer.claimed.iter().map(|it| ("claimed", it.clone()));
     let declined = answer.declined.iter().map(|it| ("declined", it.clone()));
@@ -104,6 +128,7 @@ pub(super) fn report_text(answer: &MissionReport) -> String {
     if !answer.path.is_empty() {
         pairs.push(("path", answer.path.join(" > ")));
     }
+    pairs.extend(run_pairs(answer.run.as_ref(), answer.received.as_ref()));
     pairs.push(("next", with_stop(next, answer.stopped_by.as_deref())));
     pairs.extend(record.map(|it| ("record", it.to_owned())));
     pairs.extend([
@@ -112,7 +137,11 @@ pub(super) fn report_text(answer: &MissionReport) -> String {
     ]);
     let contracts = output::table(&CONTRACT_HEADINGS, &contract_rows(answer, TEXT_CHARS_MAX));
     let events = output::table(&EVENT_HEADINGS, &event_rows(answer, TEXT_CHARS_MAX));
-    format!("{}\n{contracts}\n{events}", output::lines(&pairs))
+    let terms = term_rows(answer).into_iter();
+    let terms: String = terms
+        .map(|(position, rows)| format!("{position}:\n{}\n", output::lines(&rows)))
+        .collect();
+    format!("{}\n{contracts}\n{terms}{events}", output::lines(&pairs))
 }
 
 pub(super) fn changed_text(answer: &MissionChanged) -> String {
@@ -194,6 +223,8 @@ mod tests {
             expected: "passed".to_owned(),
             verifiers: vec!["runner".to_owned()],
             proven: false,
+            task: Some("repair it".to_owned()),
+            terms: Vec::new(),
         };
         let shown = next_text(&NextStep {
             mission: "m7".to_owned(),
@@ -207,10 +238,15 @@ mod tests {
             command: None,
             failed: None,
             waiting_since: None,
+            run: None,
+            received: Some("m6: use tabs".to_owned()),
+            findings: Vec::new(),
         });
         let words = [
             "commit 1a2b",
             "alice: a test is missing",
+            "repair it",
+            "m6: use tabs",
             "step 2",
             "command of make test in demo must give: passed",
             "runner",

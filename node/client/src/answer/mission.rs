@@ -65,6 +65,13 @@ pub struct NextStep {
     pub waiting_since: Option<String>,
     /// The command to run. `None` if the journal goes on by itself.
     pub command: Option<String>,
+    /// The last run. `None` before the first one.
+    pub run: Option<MissionRun>,
+    /// The approved notes of an earlier mission, after its name.
+    pub received: Option<String>,
+    /// The panel's decision, and the last debriefs and findings about the current work.
+    #[serde(default)]
+    pub findings: Vec<MissionEvent>,
 }
 
 /// A step or a branch of a mission, and what proves it.
@@ -88,6 +95,11 @@ pub struct MissionContract {
     pub expected: String,
     pub verifiers: Vec<String>,
     pub proven: bool,
+    /// What a worker must do, what a panel is asked, or the notes of a carry-forward.
+    pub task: Option<String>,
+    /// What the confirmation freezes about workers, panel and deadline.
+    #[serde(default)]
+    pub terms: Vec<MissionTerm>,
 }
 
 /// `mission show`.
@@ -116,6 +128,10 @@ pub struct MissionReport {
     /// All branches, also those that have ended.
     pub branches: Vec<MissionContract>,
     pub events: Vec<MissionEvent>,
+    /// The last run. `None` before the first one.
+    pub run: Option<MissionRun>,
+    /// The approved notes of an earlier mission, after its name.
+    pub received: Option<String>,
 }
 
 /// `mission export`.
@@ -139,4 +155,44 @@ pub struct MissionEvent {
     pub by: String,
     /// What they wrote about it. Empty if nothing.
     pub note: String,
+}
+
+/// One term of a step, as persons read it before they confirm.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct MissionTerm {
+    pub name: String,
+    pub value: String,
+}
+
+/// One attempt of a worker at a landing.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct MissionRun {
+    pub phase: String,
+    pub attempt: Decimal,
+    /// `None` in the phase `judging`.
+    pub worker: Option<String>,
+    /// In the phase `judging`, the id of the panel.
+    pub execution_id: String,
+    /// `None` until the worker has delivered it.
+    pub commit: Option<String>,
+}
+
+/// A part of what the program of a worker or reviewer has printed.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct RunLog {
+    pub by: String,
+    pub execution_id: String,
+    pub text: String,
+}
+
+/// One line of `mission watch`. Exactly one of the optional members is set.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct MissionUpdate {
+    pub mission: String,
+    pub event: Option<MissionEvent>,
+    pub log: Option<RunLog>,
+    /// How the mission has ended.
+    pub outcome: Option<String>,
+    /// The command of the person who must decide now.
+    pub command: Option<String>,
 }

@@ -15,6 +15,7 @@
 
 mod backup;
 mod bench;
+mod block;
 mod call;
 mod chaos;
 mod check;
@@ -44,6 +45,7 @@ pub use bench::{
     Bench, ComparedRow, ComparedRows, ComparedRun, Comparison, DecisionTimes, GrowthPoint,
     GrowthReport, Machine, RecoveryTimes,
 };
+pub use block::{BlockCheck, Blocks, ListedBlock};
 pub use call::{Actions, Called, CheckedActions, DefinedAction};
 pub use chaos::{
     ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport,
@@ -75,7 +77,7 @@ pub use intent_report::{Advice, Decision, Finding, IntentLeaf, IntentReport, Sen
 pub use manifest::{Fact, Manifest, Present};
 pub use mission::{
     ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent,
-    MissionReport, NextStep,
+    MissionReport, MissionRun, MissionTerm, MissionUpdate, NextStep, RunLog,
 };
 pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
 pub use recovery::{Collected, RestoredStores};
@@ -146,6 +148,7 @@ answers![
     ChaosReport,
     CheckedActions,
     CheckLog,
+    Blocks,
     CommitChecks,
     Claimed,
     Collected,
@@ -176,6 +179,7 @@ answers![
     Manifest,
     MissionChanged,
     MissionReport,
+    MissionUpdate,
     NextStep,
     CreatedOrganism,
     FoundingAnswer,

@@ -332,6 +332,9 @@ structures! {
         rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints, unchecked_repositories,
         drifts, unsettled
     }
+    Blocks { blocks }
+    ListedBlock { repository, name, branch, paths, boundary_version, contract_version, resolution_hash, checks, summary }
+    BlockCheck { name, command, receipt }
     CommitChecks { repository, commit, tries, is_cut }
     CheckTry { check, number, state, runner, findings, log_digest }
     CheckLog { log_digest, log }
@@ -364,15 +367,19 @@ structures! {
     }
     MissionChanged { mission, result, head, event_id }
     MissionContract {
-        step, branch, kind, cause, state, phase, claim, method, place, target, expected, verifiers, proven
+        step, branch, kind, cause, state, phase, claim, method, place, target, expected, verifiers, proven, task, terms
     }
     MissionEvent { head, change, by, note }
     MissionReport {
         mission, goal, state, ended_at, record, agent, path, next, stopped_by, budget, spent, places, used, steps,
-        branches, events
+        branches, events, run, received
     }
     ExportedMissions { folder, missions, records, confirmed }
-    NextStep { mission, goal, next, who, stopped_by, contract, claimed, declined, command, failed, waiting_since }
+    NextStep { mission, goal, next, who, stopped_by, contract, claimed, declined, command, failed, waiting_since, run, received, findings }
+    MissionRun { phase, attempt, worker, execution_id, commit }
+    MissionTerm { name, value }
+    MissionUpdate { mission, event, log, outcome, command }
+    RunLog { by, execution_id, text }
     NewKey { public_key, file }
     KeyStatus { quorum_key_epoch, confirmed, roster_epoch, verifiers }
     SeatedVerifier { verifier, seat, domain, vote_key, may_be_down }
@@ -530,7 +537,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 73, "{visited:?}");
+    assert_eq!(visited.len(), 75, "{visited:?}");
 }
 
 #[test]

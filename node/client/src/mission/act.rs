@@ -30,6 +30,25 @@ pub enum Act {
     CancelDraft,
     /// End the mission as failed, for this reason.
     GiveUp(String),
+    /// Keep a work note. It changes nothing else.
+    Note(String),
+    /// Ask a founder whether the next mission receives these notes.
+    CarryForward(Vec<String>),
+    /// Give a part of the open run's work to another worker.
+    Delegate(Delegation),
+}
+
+/// A part of the work, for another confirmed worker.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Delegation {
+    /// What to do.
+    pub work: String,
+    /// The paths that may change: fewer than those of the whole work.
+    pub paths: Vec<String>,
+    /// The worker. Default: the first fallback.
+    pub to: Option<SubjectId>,
+    /// Default: half the attempts of the whole work.
+    pub attempts: Option<u64>,
 }
 
 /// What the verifier of the current contract will find.
@@ -76,6 +95,9 @@ impl Act {
             Act::Complete(_) => "completed",
             Act::CancelDraft => "cancelled",
             Act::GiveUp(_) => "failed",
+            Act::Note(_) => "noted",
+            Act::CarryForward(_) => "asked",
+            Act::Delegate(_) => "delegated",
         }
     }
 
@@ -113,6 +135,13 @@ impl Act {
             Act::Complete(notes) => of("mission close").texts("notes", notes),
             Act::GiveUp(reason) => of("mission give-up").text("reason", reason),
             Act::CancelDraft => of("mission close").text("draft", true),
+            Act::Note(note) => of("mission note").text("note", note),
+            Act::CarryForward(notes) => of("mission carry-forward").texts("notes", notes),
+            Act::Delegate(it) => of("mission delegate")
+                .text("work", &it.work)
+                .texts("paths", &it.paths)
+                .texts("to", &it.to)
+                .texts("attempts", it.attempts),
         }
     }
 }

@@ -20,6 +20,7 @@ use redlatch_types::records::{
 use redlatch_types::{Name, SubjectId};
 use serde::Deserialize;
 
+use super::terms::{self, Defaults};
 use super::{form, limits, parse_number};
 use crate::attest;
 use crate::failure::{Failure, usage};
@@ -27,6 +28,8 @@ use crate::git::full_ref;
 
 /// How long a readiness record holds, if the file does not say it.
 const READY_DAYS: u64 = 7;
+/// Where work lands, if its step does not say it.
+const WORK_BRANCH: &str = "main";
 /// Maximum size of the file, with its comments.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Milliseconds of a day.
@@ -49,7 +52,7 @@ pub(super) struct BriefFile {
 /// A step of the file.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct StepFile {
+pub(super) struct StepFile {
     phase: Option<String>,
     claim: Option<String>,
     command: Option<String>,
@@ -59,6 +62,18 @@ struct StepFile {
     expected: Option<String>,
     place: Option<String>,
     verifiers: Vec<String>,
+    pub(super) work: Option<String>,
+    pub(super) workers: Vec<String>,
+    pub(super) reviewers: Vec<String>,
+    pub(super) needs: Vec<String>,
+    pub(super) paths: Option<Vec<String>>,
+    pub(super) attempts: Option<u64>,
+    pub(super) cost: Option<u64>,
+    pub(super) time_limit: Option<u64>,
+    pub(super) deadline: Option<u64>,
+    pub(super) panel: Option<Vec<String>>,
+    pub(super) chair: Option<String>,
+    pub(super) ask: Option<String>,
 }
 
 /// What the agent found out before the confirmation.
@@ -97,9 +112,13 @@ pub struct ContractOptions {
 impl From<&StepFile> for ContractOptions {
     fn from(step: &StepFile) -> ContractOptions {
         let step = step.clone();
+        let is_only_work = step.work.is_some()
+            && [&step.command, &step.read, &step.judge]
+                .iter()
+                .all(|it| it.is_none());
         ContractOptions {
             command: step.command,
-            land: step.land,
+            land: step.land.or(is_only_work.then(|| WORK_BRANCH.to_owned())),
             read: step.read,
             judge: step.judge,
             claim: step.claim,
@@ -135,12 +154,36 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
 }
 
 impl BriefFile {
+    /// Whether a step has work, a panel or a deadline.
+    pub(super) fn has_terms(&self) -> bool {
+        self.steps
+            .iter()
+            .any(|it| it.work.is_some() || it.panel.is_some() || it.deadline.is_some())
+    }
+
+    /// The default cost of an attempt: an equal share of the budget that the named costs leave.
+    fn cost(&self) -> u64 {
+        let (mut left, mut shares) = (self.budget, 0u64);
+        for step in self.steps.iter().filter(|it| it.work.is_some()) {
+            let attempts = step.attempts.unwrap_or(terms::ATTEMPTS);
+            match step.cost {
+                Some(cost) => left = left.saturating_sub(cost.saturating_mul(attempts)),
+                None => shares = shares.saturating_add(attempts),
+            }
+        }
+        left / shares.max(1)
+    }
+
     /// The complete brief.
     ///
     /// # Errors
     /// [`Failure`] that names the first missing or invalid field.
-    pub(super) fn brief(&self, caller: &Caller<'_>) -> Result<BriefV1, Failure> {
-        let mut steps = Vec::new();
+    pub(super) fn brief(
+        &self,
+        caller: &Caller<'_>,
+        defaults: Defaults<'_>,
+    ) -> Result<BriefV1, Failure> {
+        let (mut steps, cost) = (Vec::new(), self.cost());
         for (index, step) in self.steps.iter().enumerate() {
             let name = format!("step {}", index + 1);
             let phase = step
@@ -151,6 +194,8 @@ impl BriefFile {
             let phase = phase.map_err(|error| usage(&format!("{name}: phase: {error}")))?;
             let options = ContractOptions::from(step);
             let contract = options.contract(phase.unwrap_or(StepPhase::Work), caller);
+            let contract = contract
+                .and_then(|it| check_step(step.with_terms(it, cost, defaults, &steps)?, caller));
             steps.push(contract.map_err(|failure| Failure {
                 text: format!("{name}: {}", failure.text),
                 ..failure
@@ -167,6 +212,7 @@ impl BriefFile {
         steps.sort_by_key(|it| it.phase);
         let mut places = names::<Name>("places", &self.places)?;
         places.extend(steps.iter().map(|it| it.place.clone()));
+        places.extend(steps.iter().flat_map(terms::hosts).cloned());
         let places = ascending(places);
         limits::check_list("places, with those of the steps,", &places)?;
         let supersedes = self.supersedes.as_deref().map(parse_number).transpose();
@@ -206,7 +252,8 @@ impl BriefFile {
 
 /// Refuses a step that is incomplete, or that can never be proven. Names the key of the file, because the record has other names.
 fn check_step(step: ContractV1, caller: &Caller<'_>) -> Result<ContractV1, Failure> {
-    let Err(missing) = step.check(std::slice::from_ref(&step.place)) else {
+    let places = Vec::from_iter(terms::hosts(&step).chain([&step.place]).cloned());
+    let Err(missing) = step.check(&places) else {
         match step.method {
             ProofMethod::Command => attest::check_passable(step.target.as_str())?,
             ProofMethod::Landing => form::check_landing(step.target.as_str())?,
@@ -261,6 +308,8 @@ fn acceptance(goal: &LongText, steps: &[ContractV1]) -> Option<ContractV1> {
         target: Text::lossy("the result of all steps"),
         expected: Text::lossy("yes"),
         verifiers: Vec::new(),
+        task_optional: None,
+        terms: Default::default(),
     })
 }
 
@@ -308,6 +357,8 @@ impl ContractOptions {
             target,
             expected,
             verifiers,
+            task_optional: None,
+            terms: Default::default(),
         };
         check_step(contract, caller)
     }
@@ -393,7 +444,7 @@ fn texts(field: &str, values: &[String]) -> Result<Vec<Text>, Failure> {
     values.iter().map(|it| text(field, it)).collect()
 }
 
-fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
+pub(super) fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
     field: &str,
     value: &str,
 ) -> Result<T, Failure> {
@@ -415,13 +466,13 @@ pub(super) fn names<T: Ord + std::str::FromStr<Err: std::fmt::Display>>(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use redlatch_link::exit::ExitCode;
     use redlatch_types::{Digest, PublicKey};
 
     use super::*;
 
-    fn subject(name: &str, actor_kind: ActorKind) -> ClientIdentityV1 {
+    pub(in crate::mission) fn subject(name: &str, actor_kind: ActorKind) -> ClientIdentityV1 {
         ClientIdentityV1 {
             subject_id: name.parse().expect("a name"),
             actor_kind,
@@ -449,6 +500,13 @@ mod tests {
     }
 
     fn brief_of(toml: &str) -> Result<BriefV1, Failure> {
+        brief_with(toml, Defaults::Proposed(&[]))
+    }
+
+    pub(in crate::mission) fn brief_with(
+        toml: &str,
+        defaults: Defaults<'_>,
+    ) -> Result<BriefV1, Failure> {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("brief.toml");
         std::fs::write(&path, toml).expect("written");
@@ -461,7 +519,7 @@ mod tests {
             subjects: &subjects,
             places: subjects[0].scopes.clone(),
         };
-        read(&path)?.brief(&caller)
+        read(&path)?.brief(&caller, defaults)
     }
 
     const SHORT: &str = "goal = 'a parser'\n[[steps]]\ncommand = 'make test'\n";

@@ -17,7 +17,7 @@ use redlatch_types::records::{ActorKind, MissionActV1};
 use redlatch_types::{MissionNumber, Refusal};
 
 use super::Attempt;
-use super::facts::{brief_in, fetch_ended, fetch_live};
+use super::facts::{brief_in, fetch_ended, fetch_live, fetch_received};
 use super::show::report;
 use crate::answer::{self, ExportedMissions, MissionReport};
 use crate::client::request::Request;
@@ -71,6 +71,7 @@ async fn fetch_record(client: &Client, end_number: u64) -> Result<MissionReport,
         &events,
         None,
         end_number,
+        fetch_received(client, None, &events).await?,
         &rules,
     ))
 }

@@ -21,12 +21,12 @@ use redlatch_types::event::Event;
 use redlatch_types::records::{
     BranchKind, BriefV1, CausalEnvelopeV1, ClaimV1, ContractV1, GateReceiptV1, MissionActV1,
     MissionBasis, MissionChange, MissionCommandV1, MissionEventV1, MissionReadingV1, ReadbackV1,
-    ReadinessV1, RunnerEvidence,
+    ReadinessV1, RunChange, RunnerEvidence,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, MissionNumber, NotCanonical};
 
-use super::{COMMIT_NOTE, commit_value, hints};
+use super::{COMMIT_NOTE, commit_value, hints, runs};
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -45,6 +45,8 @@ pub struct MissionFacts {
     pub brief: BriefV1,
     /// All events, in their order.
     pub events: Vec<MissionEventV1>,
+    /// The proven carry-forward of an earlier mission, after the name of that mission.
+    pub received: Option<String>,
 }
 
 /// The live missions, or only this one, and how many missions have ended.
@@ -113,7 +115,7 @@ impl MissionFacts {
     /// [`Failure`] if no node answers, if the mission is not live, or if the texts do not match the state.
     pub async fn fetch(client: &Client, number: MissionNumber) -> Result<MissionFacts, Failure> {
         let (summary, state) = fetch_live_state(client, number).await?;
-        let events = fetch_events(client, number).await?;
+        let mut events = fetch_events(client, number).await?;
         if events.last().is_none_or(|it| it.head < state.head) {
             let text = "a node does not have all events of the mission yet";
             return Err(Failure::new(ExitCode::Unavailable, text).hint("run the command again"));
@@ -122,7 +124,15 @@ impl MissionFacts {
         if brief.digest() != state.scope.scope_digest {
             return Err(other_text("brief"));
         }
+        if summary.next == "judge" {
+            // A person decides by these texts, and the state has no digest of them.
+            let heads = runs::finding_heads(&state, &events);
+            for event in events.iter_mut().filter(|it| heads.contains(&it.head)) {
+                *event = fetch_proven(client, number, event.head).await?;
+            }
+        }
         Ok(MissionFacts {
+            received: fetch_received(client, Some(&state), &events).await?,
             number,
             summary,
             state,
@@ -141,7 +151,8 @@ impl MissionFacts {
         };
         let branch = self.state.path.last().and_then(|it| it.branch);
         let opened = branch.and_then(|it| self.state.branches.get(&it));
-        let is_by_journal = opened.is_some_and(|it| it.kind == BranchKind::Undone);
+        let is_by_journal =
+            opened.is_some_and(|it| it.kind == BranchKind::Undone || runs::stall_of(it).is_some());
         let contract = match branch {
             Some(branch) => branch_contract(&self.events, branch),
             None => self
@@ -172,9 +183,7 @@ impl MissionFacts {
         };
         let opened = self.events.iter().find(|it| opens(it, branch));
         let head = opened.ok_or_else(|| other_text("branch"))?.head;
-        let at = At::IndexKey(IndexKey::Mission(self.number, head).to_bytes());
-        let (event, _) = client.proven(at).await?;
-        let event = of_mission(event, self.number, head)?;
+        let event = fetch_proven(client, self.number, head).await?;
         match branch_contract(slice::from_ref(&event), branch) == contract {
             true => Ok(contract),
             false => Err(other_text("contract")),
@@ -236,12 +245,7 @@ impl MissionFacts {
         let Some(MissionEventV1 { head, .. }) = opened else {
             return Ok(false);
         };
-        let (event, _) = client
-            .proven(At::IndexKey(
-                IndexKey::Mission(self.number, *head).to_bytes(),
-            ))
-            .await?;
-        Ok(of_mission(event, self.number, *head)?.change == MissionChange::Opened)
+        Ok(fetch_proven(client, self.number, *head).await?.change == MissionChange::Opened)
     }
 
     /// Why the current claim does not hold, and how many tries of this contract have failed. `None` without a failure.
@@ -256,6 +260,14 @@ impl MissionFacts {
         });
         let failures: Vec<String> = failures.collect();
         Some(format!("try {}: {}", failures.len(), failures.last()?))
+    }
+
+    /// The events with the panel's decision and the last findings about the current work.
+    pub(super) fn findings(&self) -> impl Iterator<Item = &MissionEventV1> {
+        let heads = runs::finding_heads(&self.state, &self.events);
+        self.events
+            .iter()
+            .filter(move |it| heads.contains(&it.head))
     }
 
     /// State time of the last act of an agent.
@@ -352,10 +364,41 @@ pub(crate) async fn fetch_brief(
     client: &Client,
     number: MissionNumber,
 ) -> Result<BriefV1, Failure> {
-    let first = IndexKey::Mission(number, 1);
-    let (event, _) = client.proven(At::IndexKey(first.to_bytes())).await?;
-    let event = of_mission(event, number, 1)?;
-    brief_in(&event)
+    brief_in(&fetch_proven(client, number, 1).await?)
+}
+
+/// One event of a mission, with a valid receipt.
+pub(crate) async fn fetch_proven(
+    client: &Client,
+    number: MissionNumber,
+    head: u64,
+) -> Result<MissionEventV1, Failure> {
+    let at = At::IndexKey(IndexKey::Mission(number, head).to_bytes());
+    of_mission(client.proven(at).await?.0, number, head)
+}
+
+/// The carry-forward that a mission has received. After the mission's end, only the packets of its runs and panels name it.
+pub(super) async fn fetch_received(
+    client: &Client,
+    state: Option<&Mission>,
+    events: &[MissionEventV1],
+) -> Result<Option<String>, Failure> {
+    let in_packet = events.iter().find_map(|event| match &event.change {
+        MissionChange::Run(_, RunChange::Started(it) | RunChange::PanelOpened(it)) => {
+            it.sources.iter().copied().find(|it| it.0 != event.mission)
+        }
+        _ => None,
+    });
+    let Some((number, head)) = state.map_or(in_packet, |it| it.work.received) else {
+        return Ok(None);
+    };
+    match act(&fetch_proven(client, number, head).await?) {
+        Some(MissionActV1::Branch(it)) if it.kind == BranchKind::CarryForward => Ok(it
+            .contract
+            .task_optional
+            .map(|notes| format!("{}: {notes}", number.id()))),
+        _ => Err(other_text("carry-forward")),
+    }
 }
 
 /// The brief in the first event of a mission.
@@ -377,8 +420,17 @@ pub(crate) async fn fetch_events(
     client: &Client,
     number: MissionNumber,
 ) -> Result<Vec<MissionEventV1>, Failure> {
+    fetch_events_after(client, number, 0).await
+}
+
+/// The events after the one with the number `known`, unproven.
+pub(super) async fn fetch_events_after(
+    client: &Client,
+    number: MissionNumber,
+    known: u64,
+) -> Result<Vec<MissionEventV1>, Failure> {
     let mut events = Vec::new();
-    for first in (1..).step_by(EVENTS_PER_READ) {
+    for first in (known + 1..).step_by(EVENTS_PER_READ) {
         let read = client.ask(async |left| {
             let heads = (first..).take(EVENTS_PER_READ);
             let leaves = heads.map(|head| {

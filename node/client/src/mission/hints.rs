@@ -47,7 +47,10 @@ pub(super) async fn refused_act(
     refusal: Refusal,
 ) -> Failure {
     if !matches!(act, MissionActV1::New(_)) {
-        let hint = |summary: &_, state: &_| of_act(act, refusal, caller, summary, state);
+        let hint = |summary: &_, state: &_| {
+            of_work(act, refusal, caller, number, state)
+                .or_else(|| of_act(act, refusal, caller, summary, state))
+        };
         return explained(client, number, refusal, hint).await;
     }
     let live = fetch_live(client, None).await;
@@ -107,7 +110,10 @@ pub(super) fn position(summary: &v1::LiveMission, state: &Mission) -> String {
     let next = summary.next.as_str();
     let stop = summary.stopped_by.parse().ok().and_then(of_stop);
     match (next, stop) {
-        ("advance" | "wait", Some(stop)) => format!("{id} {place}, and {stop}"),
+        ("advance" | "wait" | "run" | "panel", Some(stop)) => format!("{id} {place}, and {stop}"),
+        ("run" | "panel" | "clean", None) => {
+            format!("{id} {place}, and goes on by itself: see redlatch mission watch {id}")
+        }
         ("wait", None) => {
             format!(
                 "{id} is confirmed, and waits for the slot; redlatch mission list shows the queue"
@@ -149,8 +155,13 @@ fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
         }
         Refusal::ApproverExcluded => "a contact is not enrolled: correct `contacts`",
         Refusal::UnknownMission => "`supersedes` must name a mission that has not ended",
-        Refusal::Unauthorized => "`agent` must name an enrolled subject",
-        Refusal::SelfAuthorization => "`agent` cannot be a gate or a runner",
+        Refusal::Unauthorized => {
+            "`agent` must name an enrolled subject, and workers and reviewers must be agents of the repository"
+        }
+        Refusal::SelfAuthorization => {
+            "`agent` cannot be a gate or a runner, and no reviewer or chair may judge its own work"
+        }
+        Refusal::CheckMissing => "persons have changed the checks meanwhile: run the command again",
         Refusal::FeatureLevel => {
             "this organism has no missions yet: update all nodes, then run redlatch raise-level"
         }
@@ -177,6 +188,52 @@ pub(super) fn of_state(
             state.agent
         ),
         _ => of_stop(refusal)?.to_owned(),
+    })
+}
+
+/// The hint for an act that the rules of runs refuse.
+fn of_work(
+    act: &MissionActV1,
+    refusal: Refusal,
+    caller: &SubjectId,
+    number: MissionNumber,
+    state: &Mission,
+) -> Option<String> {
+    let (id, is_agent) = (number.id(), state.agent == *caller);
+    Some(match (refusal, act) {
+        (Refusal::Unauthorized, _) if state.work.principal.as_ref() == Some(caller) => format!(
+            "{} works on {id} for you: see redlatch mission watch {id}. You can still use note, delegate, \
+             carry-forward and give-up",
+            state.agent
+        ),
+        (Refusal::Unauthorized, MissionActV1::Assign(_)) if is_agent && state.is_unattended() => {
+            format!("a worker cannot assign {id}: ask a founder or an operator")
+        }
+        (Refusal::Unauthorized, MissionActV1::Assign(agent)) => {
+            let work = state
+                .current_work()
+                .filter(|it| !it.workers.contains(agent))?;
+            format!(
+                "only a confirmed worker can take this step: {}",
+                join(&work.workers)
+            )
+        }
+        (Refusal::Unauthorized, MissionActV1::Branch(it))
+            if is_agent
+                && it.contract.method == ProofMethod::Landing
+                && !state.workers().is_empty() =>
+        {
+            format!(
+                "a branch would land without the review that {id} needs: propose a mission with supersedes = \"{id}\""
+            )
+        }
+        (Refusal::WrongState, MissionActV1::Branch(it))
+            if it.kind == BranchKind::CarryForward
+                && state.branches.values().any(|open| open.kind == it.kind) =>
+        {
+            format!("a carry-forward waits for a founder already: see redlatch mission next {id}")
+        }
+        _ => return None,
     })
 }
 
@@ -333,7 +390,7 @@ pub(super) fn of_record(command: &RawCommand, refusal: Refusal) -> Option<String
                     ))
                 }
                 Refusal::SelfAuthorization => Some(format!(
-                    "the person behind the agent cannot judge its work: redlatch mission next {id} says who can"
+                    "the person behind an agent or worker cannot judge its work: redlatch mission next {id} says who can"
                 )),
                 Refusal::ApproverExcluded => Some(format!(
                     "this answer needs a person whose key may decide land; a contact of {id} only confirms the scope \
@@ -463,5 +520,25 @@ mod tests {
             "",
             "the general hint fits"
         );
+    }
+
+    #[test]
+    fn a_hint_names_the_workers_that_have_the_mission() {
+        let state = super::super::runs::tests::running("").state;
+        let assign = MissionActV1::Assign(redlatch_kit::id("other"));
+        for (caller, expected) in [
+            ("agent", "zed works on m7 for you"),
+            ("zed", "a worker cannot"),
+            ("operator", "zed, ada"),
+        ] {
+            let hint = of_work(
+                &assign,
+                Refusal::Unauthorized,
+                &redlatch_kit::id(caller),
+                MissionNumber(7),
+                &state,
+            );
+            assert!(hint.is_some_and(|it| it.contains(expected)), "{caller}");
+        }
     }
 }

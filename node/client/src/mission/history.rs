@@ -144,6 +144,7 @@ mod tests {
                 phase: StepPhase::Work,
                 method: ProofMethod::Judgement,
                 landing_optional: None,
+                terms: Default::default(),
             },
             amount,
         };

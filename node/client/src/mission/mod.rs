@@ -12,6 +12,7 @@ mod brief;
 mod export;
 pub mod facts;
 mod form;
+mod handover;
 mod hints;
 mod history;
 mod limits;
@@ -19,10 +20,13 @@ mod person;
 mod propose;
 pub mod question;
 mod repository;
+pub mod runs;
 pub mod show;
 mod target;
+mod terms;
 pub mod timeline;
 mod verify;
+mod watch;
 
 use std::path::Path;
 
@@ -46,21 +50,25 @@ use crate::client::{Client, Signer, Stamp};
 use crate::clone::Remote;
 use crate::failure::{Failure, refused, unexpected_answer, usage};
 use crate::git::Git;
+use crate::in_force::InForce;
 use crate::progress::Reporter;
 use crate::push;
 use brief::{Caller, names, text};
 use facts::{MissionFacts, fetch_head, fetch_live_state};
 
-pub use act::{Act, Branch, Claim};
+pub use act::{Act, Branch, Claim, Delegation};
 pub use brief::ContractOptions;
 pub use person::{Answer, Prompt};
 pub use propose::New;
 pub use verify::Verify;
+pub use watch::Watch;
 
 /// Begins the note of a claim about a commit. The id follows, and then a colon if there is more.
 const COMMIT_NOTE: &str = "commit ";
 /// How long a command is valid, in state time.
 const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
+/// How often notes are sent again, because the events of a run have overtaken them.
+const NOTE_RETRIES_MAX: u32 = 8;
 
 /// Parses a mission's number, written `m7` or `7`.
 pub fn parse_number(text: &str) -> Result<MissionNumber, String> {
@@ -159,16 +167,21 @@ async fn carry_out(
         limits::check_file(file, target::FILE_BYTES_MAX)?;
     }
     let mut attempt = Attempt::new(client, event_id, act.content(mission)).await?;
+    let mut retries = match act {
+        Act::Note(_) | Act::CarryForward(_) => NOTE_RETRIES_MAX,
+        _ => 0,
+    };
     let submitted = match attempt.first.take() {
         Some(first) => first,
-        None => {
+        None => loop {
             let (act, head) = built(client, mission, act, &attempt.signer).await?;
             let build = |_| act.clone();
-            let submitted = attempt.send(&attempt.request, mission, head, build);
-            attempt
-                .unless_refused(submitted.await?, mission, &act)
-                .await?
-        }
+            let submitted = attempt.send(&attempt.request, mission, head, build).await?;
+            if retries == 0 || submitted.reply != Reply::Refused(Refusal::StaleHead) {
+                break attempt.unless_refused(submitted, mission, &act).await?;
+            }
+            retries -= 1;
+        },
     };
     let (mission, head) = accepted(submitted)?;
     Ok(changed(
@@ -189,7 +202,9 @@ async fn built(
     let act = match act {
         Act::Claim(it) => {
             let facts = MissionFacts::fetch(client, mission).await?;
-            let contract = facts.contract()?;
+            let contract = facts
+                .contract()?
+                .filter(|it| it.terms.work_optional.is_none());
             let contract = contract.ok_or_else(|| {
                 let position = hints::position(&facts.summary, &facts.state);
                 refused(Refusal::WrongState).hint(position)
@@ -206,30 +221,19 @@ async fn built(
         }
         Act::Branch(it) => {
             let rules = client.in_force().await?;
-            let caller = Caller {
-                subject: &signer.subject,
-                subjects: &rules.subjects,
-                places: rules.repositories_among(&signer.subject.scopes),
-            };
-            let (_, state) = fetch_live_state(client, mission).await?;
-            let contract = it.contract.contract(StepPhase::Work, &caller)?;
-            let (place, places) = (&contract.place, &state.scope.places);
-            if !places.contains(place) {
-                let (id, places) = (mission.id(), hints::join(places));
-                let text = format!("the scope of {id} has the places {places}, and not {place}");
-                return Err(usage(&text)
-                    .hint("use one of them, or propose a mission that supersedes this one"));
-            }
-            propose::check_provers(&contract, &state.agent, &[], &rules)?;
-            let branch = BranchV1 {
-                kind: it.kind,
-                is_blocking: !it.parallel,
-                cause: it.cause.clone(),
-                contract,
-                amount: it.amount,
-            };
-            return Ok((MissionActV1::Branch(Box::new(branch)), state.head));
+            return branched(client, mission, |state| {
+                unforeseen(mission, state, it, signer, &rules)
+            })
+            .await;
         }
+        Act::Delegate(it) => {
+            return branched(client, mission, |state| handover::delegation(state, it)).await;
+        }
+        Act::CarryForward(it) => {
+            return branched(client, mission, |state| handover::carry_forward(state, it)).await;
+        }
+        Act::Note(note) if note.trim().is_empty() => return Err(usage("the note is empty")),
+        Act::Note(note) => MissionActV1::Note(text("the note", note)?),
         Act::Park(branch) => MissionActV1::Park(*branch),
         Act::Enter(branch) => MissionActV1::Enter(*branch),
         Act::Spend(amount, purpose) => MissionActV1::Spend(*amount, text("--for", purpose)?),
@@ -242,6 +246,54 @@ async fn built(
         Act::GiveUp(reason) => MissionActV1::GiveUp(text("--reason", reason)?),
     };
     Ok((act, fetch_head(client, mission).await?))
+}
+
+/// The act that opens a branch in the present state, and the head of that state.
+async fn branched(
+    client: &Client,
+    mission: MissionNumber,
+    branch: impl FnOnce(&Mission) -> Result<BranchV1, Failure>,
+) -> Result<(MissionActV1, u64), Failure> {
+    let (_, state) = fetch_live_state(client, mission).await?;
+    Ok((MissionActV1::Branch(Box::new(branch(&state)?)), state.head))
+}
+
+fn unforeseen(
+    mission: MissionNumber,
+    state: &Mission,
+    asked: &Branch,
+    signer: &Signer,
+    rules: &InForce,
+) -> Result<BranchV1, Failure> {
+    if asked.kind.is_of_runs() {
+        return Err(usage(&format!(
+            "this command opens no branch of the kind {}",
+            asked.kind
+        ))
+        .hint("choose another --kind, or use redlatch mission delegate or carry-forward"));
+    }
+    let caller = Caller {
+        subject: &signer.subject,
+        subjects: &rules.subjects,
+        places: rules.repositories_among(&signer.subject.scopes),
+    };
+    let contract = asked.contract.contract(StepPhase::Work, &caller)?;
+    let (place, places) = (&contract.place, &state.scope.places);
+    if !places.contains(place) {
+        let (id, places) = (mission.id(), hints::join(places));
+        let text = format!("the scope of {id} has the places {places}, and not {place}");
+        return Err(
+            usage(&text).hint("use one of them, or propose a mission that supersedes this one")
+        );
+    }
+    propose::check_provers(&contract, &state.agent, &[], rules)?;
+    Ok(BranchV1 {
+        kind: asked.kind,
+        is_blocking: !asked.parallel,
+        cause: asked.cause.clone(),
+        contract,
+        amount: asked.amount,
+    })
 }
 
 /// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A runner that a
@@ -443,6 +495,14 @@ pub(crate) async fn check_landing(
     let position = || hints::position(&summary, &state);
     let contract = state.current_contract();
     let contract = contract.ok_or_else(|| refused(Refusal::WrongState).hint(position()))?;
+    if let Some(work) = state.current_work()
+        && !work
+            .workers
+            .contains(&client.signer().await?.0.subject.subject_id)
+    {
+        let cause = "only a confirmed worker lands this step, after its checks and its review";
+        return Err(hints::because(Refusal::Unauthorized, cause).hint(position()));
+    }
     if contract.landing_optional == Some(resource) {
         return Ok(());
     }
@@ -496,6 +556,8 @@ mod tests {
             target: Text::lossy("make test"),
             expected: Text::lossy(target::ABSENT),
             verifiers: Vec::new(),
+            task_optional: None,
+            terms: Default::default(),
         }
     }
 

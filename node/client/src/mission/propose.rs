@@ -11,14 +11,17 @@ use std::path::PathBuf;
 
 use redlatch_link::nodes::Submitted;
 use redlatch_types::event::Reply;
+use redlatch_types::limits::RUN_LEVEL;
 use redlatch_types::records::{
     ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, MissionActV1, MissionCommandV1,
     ProofMethod, ReadinessV1, StepPhase,
 };
 use redlatch_types::{EventId, MissionNumber, Name, Refusal, SubjectId};
 
-use super::brief::{self, Caller, runners, url_host};
+use super::brief::{self, BriefFile, Caller, runners, url_host};
 use super::facts::{fetch_brief, fetch_live, fetch_live_state};
+use super::hints::because;
+use super::terms::{self, Defaults, person_of};
 use super::{Attempt, accepted, changed, limits};
 use crate::answer::MissionChanged;
 use crate::client::Client;
@@ -69,12 +72,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
     let readiness = file.readiness()?;
     let attempt = Attempt::new(client, arguments.event_id, arguments.content()).await?;
     let rules = client.in_force().await?;
-    let caller = Caller {
-        subject: &attempt.signer.subject,
-        subjects: &rules.subjects,
-        places: rules.repositories_among(&attempt.signer.subject.scopes),
-    };
-    let brief = file.brief(&caller)?;
+    let brief = completed(&file, &attempt, arguments.renew, &rules).await?;
     let answered = |mission, head, result, next| Answered {
         answer: changed(mission, head, result, Some(attempt.request.event)),
         next: Some(next),
@@ -102,7 +100,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
     };
     let (mission, head) = accepted(proposed)?;
     let id = mission.id();
-    if brief.agent != caller.subject.subject_id {
+    if brief.agent != attempt.signer.subject.subject_id {
         let next = FollowUp::StoreReadiness(mission, brief.agent.clone());
         return Ok(answered(mission, head, "drafted", next));
     }
@@ -128,6 +126,44 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
         "proposed",
         after_readiness(client, &brief, mission),
     ))
+}
+
+/// The brief with its defaults. A renewal and a repeat keep those of the first proposal.
+async fn completed(
+    file: &BriefFile,
+    attempt: &Attempt<'_>,
+    renew: Option<MissionNumber>,
+    rules: &InForce,
+) -> Result<BriefV1, Failure> {
+    let (client, subject) = (attempt.client, &attempt.signer.subject);
+    let caller = Caller {
+        subject,
+        subjects: &rules.subjects,
+        places: rules.repositories_among(&subject.scopes),
+    };
+    if !file.has_terms() {
+        return file.brief(&caller, Defaults::Announced(rules, &[]));
+    }
+    if rules.feature_level < RUN_LEVEL {
+        let level = rules.feature_level;
+        let cause = format!(
+            "work, panel and deadline need feature level {RUN_LEVEL}, and the organism has {level}"
+        );
+        return Err(because(Refusal::FeatureLevel, &cause)
+            .hint("redlatch upgrade check shows the next step"));
+    }
+    let mission = match (attempt.first.clone(), renew) {
+        (Some(first), _) => accepted(first)?.0,
+        (None, Some(mission)) => fetch_live_state(client, mission).await.map(|_| mission)?,
+        (None, None) => {
+            let crew = client
+                .ask(async |left| client.nodes.crew(left).await)
+                .await?;
+            return file.brief(&caller, Defaults::Announced(rules, &crew.members));
+        }
+    };
+    let proposed = fetch_brief(client, mission).await?;
+    file.brief(&caller, Defaults::Proposed(&proposed.steps))
 }
 
 /// What comes after a readiness record.
@@ -314,6 +350,7 @@ fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Resul
             ..failure
         })?;
     }
+    check_independence(brief, rules)?;
     let has_key = |person: &SubjectId| {
         let mut keys = rules.human_keys.iter();
         keys.any(|it| it.subject_id == *person && rules.is_usable(it))
@@ -329,12 +366,72 @@ fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Resul
     Ok(())
 }
 
-/// Places for which no subject is enrolled, and which are no host of a step's URL.
+/// Refuses terms if all founders, or all runners of a check or step, act for the same persons as those who work.
+fn check_independence(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
+    if brief.steps.iter().all(|it| it.terms.is_empty()) {
+        return Ok(());
+    }
+    let work = || brief.steps.iter().flat_map(|it| &it.terms.work_optional);
+    let is_same =
+        |one: &SubjectId, other: &SubjectId| person_of(rules, one) == person_of(rules, other);
+    let works = |id: &SubjectId| {
+        work()
+            .flat_map(|it| &it.workers)
+            .chain([&brief.agent])
+            .any(|it| is_same(it, id))
+    };
+    let refuse = |text: &str| {
+        Err(usage(text).hint("name other workers, or enrol the missing party: redlatch governance lists the subjects"))
+    };
+    let mut founders = rules
+        .human_keys
+        .iter()
+        .filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
+    if founders.all(|it| works(&it.subject_id)) {
+        return refuse(
+            "no founder may answer about the result: the agent or a worker acts for each founder",
+        );
+    }
+    if let Some(step) = brief
+        .steps
+        .iter()
+        .position(|it| it.method.needs_runner() && it.verifiers.iter().all(works))
+    {
+        return refuse(&format!(
+            "step {}: every verifier would prove its own work",
+            step + 1
+        ));
+    }
+    for terms in work() {
+        for check in rules.constitution.checks_of(&terms.branch) {
+            let mut able = runners(&check.repository, &rules.subjects);
+            able.retain(|it| check.runners.contains(it));
+            if let Some(worker) = terms
+                .workers
+                .iter()
+                .find(|worker| able.iter().all(|it| is_same(it, worker)))
+            {
+                return refuse(&format!(
+                    "the check {} has no runner that is independent of {worker}",
+                    check.name
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Places for which no subject is enrolled, and which are no host of a provider or of a step's URL.
 fn unknown_places<'a>(brief: &'a BriefV1, rules: &InForce) -> Vec<&'a Name> {
     let is_known = |place: &Name| {
         let is_enrolled = rules.subjects.iter().any(|it| it.scopes.contains(place));
         let mut hosts = brief.steps.iter().map(|it| url_host(it.target.as_str()));
-        is_enrolled || hosts.any(|it| it.as_deref() == Some(place.as_str()))
+        let is_provider = brief
+            .steps
+            .iter()
+            .flat_map(terms::hosts)
+            .any(|it| it == place);
+        is_enrolled || is_provider || hosts.any(|it| it.as_deref() == Some(place.as_str()))
     };
     let places = brief.places.iter();
     places.filter(|it| !is_known(it)).collect()
@@ -363,6 +460,8 @@ mod tests {
                 target: Text::lossy("https://example.org/version"),
                 expected: Text::lossy("2.0"),
                 verifiers: vec![name("runner")],
+                task_optional: None,
+                terms: Default::default(),
             }],
             agent: name("agent"),
             contacts: vec![name("deputy")],
@@ -450,5 +549,27 @@ mod tests {
         assert_eq!(same(|it| it.steps[0].verifiers.clear()), Ok(()));
         let failure = same(|it| it.budget = 200).expect_err("another scope");
         assert!(failure.text.contains("budget"), "{failure}");
+    }
+
+    #[test]
+    fn work_needs_a_founder_and_a_runner_that_do_not_work() {
+        let brief = terms::tests::brief("");
+        for (subject, person, cause) in [
+            ("zed", "approver", "no founder may answer"),
+            ("runner", "deputy", "independent of ada"),
+        ] {
+            let (mut rules, _) = terms::tests::organism();
+            assert_eq!(check_independence(&brief, &rules), Ok(()));
+            assert!(unknown_places(&brief, &rules).is_empty());
+            for (subject, person) in [("ada", "deputy"), (subject, person)] {
+                let found = rules
+                    .subjects
+                    .iter_mut()
+                    .find(|it| it.subject_id.as_str() == subject);
+                found.expect("enrolled").person_optional = Some(name(person));
+            }
+            let failure = check_parties(&brief, &rules, &Reporter::default()).expect_err(cause);
+            assert!(failure.text.contains(cause), "{failure}");
+        }
     }
 }

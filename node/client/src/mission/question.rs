@@ -7,14 +7,15 @@
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ContractV1, LongText, MissionAnswerV1, MissionDecision, ProofMethod, StepPhase, Text,
+    ContractV1, LongText, MissionAnswerV1, MissionBasis, MissionDecision, ProofMethod, Stall,
+    StepPhase, Text,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, Refusal};
 
 use super::facts::MissionFacts;
 use super::hints::{self, join};
-use super::submit_once;
+use super::{runs, show, submit_once};
 use crate::client::Client;
 use crate::failure::{Failure, refused, usage};
 
@@ -97,12 +98,25 @@ impl Reading {
                 self.facts.push(("adds to the budget", amount));
             }
         }
-        match mission.contract()? {
-            Some(contract) => self.push_contract("question", &contract),
-            None => {
+        match (mission.contract()?, runs::stall(&mission.state)) {
+            (Some(contract), _) => self.push_contract("question", &contract),
+            (None, Some(stall)) => self.push_stall(mission, stall),
+            (None, None) => {
                 let text = "a stop has undone a landing of this mission; may the work go on?";
                 self.push_text("question", text.to_owned());
             }
+        }
+        for event in mission.findings() {
+            let author = match &event.basis {
+                MissionBasis::Command(origin) => origin.subject_id.as_str(),
+                MissionBasis::Answer(_) => "a founder",
+                MissionBasis::Reading(_) => "a runner",
+                MissionBasis::Journal => "the journal",
+            };
+            self.push_text(
+                &format!("{} by {author}, note", event.change.word()),
+                show::event_note(event),
+            );
         }
         // The answer covers the note only if its digest is the claimed value.
         let is_signed =
@@ -112,6 +126,37 @@ impl Reading {
             self.push_text("agent's note", claim.note.to_string());
         }
         Ok(())
+    }
+
+    fn push_stall(&mut self, mission: &MissionFacts, stall: Stall) {
+        let ((cause, after_yes), state) = (runs::stall_words(stall), &mission.state);
+        self.facts
+            .push(("you are called because", cause.to_owned()));
+        self.facts
+            .push(("spent", format!("{} of {}", state.spent, state.budget)));
+        if stall == Stall::Cleanup {
+            self.facts
+                .push(("check the hosts of", join(state.work.uncleaned.values())));
+        }
+        let close = format!(
+            "redlatch mission close {} --outcome failed --reason TEXT",
+            mission.number.id()
+        );
+        self.facts.extend([
+            ("if yes", after_yes.to_owned()),
+            ("if no", runs::AFTER_NO.to_owned()),
+            ("if you close it", format!("{}: {close}", runs::AFTER_CLOSE)),
+        ]);
+        if let Some(step) = state
+            .current_step()
+            .and_then(|it| mission.brief.steps.get(it))
+        {
+            let task = step
+                .task_optional
+                .as_ref()
+                .map_or(step.claim.as_str(), LongText::as_str);
+            self.push_text("stalled work", task.to_owned());
+        }
     }
 
     fn push_text(&mut self, name: &str, text: String) {
@@ -127,12 +172,25 @@ impl Reading {
             target,
             expected,
             verifiers,
+            task_optional,
+            terms,
         } = contract;
         self.push_text(&format!("{name}, {phase}"), claim.to_string());
         let proof = format!("{method} of {target} in {place} must give: {expected}");
         self.push_text(&format!("{name}, proof"), proof);
         if !verifiers.is_empty() {
             self.push_text(&format!("{name}, verified by"), join(verifiers));
+        }
+        if let Some(task) = task_optional {
+            let label = match (&terms.work_optional, &terms.panel_optional) {
+                (Some(_), _) => "task for the work",
+                (None, Some(_)) => "panel's question",
+                (None, None) => "note",
+            };
+            self.push_text(&format!("{name}, {label}"), task.to_string());
+        }
+        for (term, value) in runs::terms(terms) {
+            self.push_text(&format!("{name}, {term}"), value);
         }
     }
 
@@ -217,7 +275,9 @@ pub fn unsigned_answer(
 fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
     let state = &mission.state;
     let is_open = !state.path.is_empty();
-    let contract = state.current_contract();
+    let contract = state
+        .current_contract()
+        .filter(|_| state.awaited_panel().is_none());
     let is_judged = contract.is_some_and(|it| it.method == ProofMethod::Judgement);
     match decision {
         MissionDecision::Confirm => {
@@ -250,8 +310,7 @@ pub(super) mod tests {
     use redlatch_proto::v1;
     use redlatch_types::MissionNumber;
     use redlatch_types::records::{
-        BranchKind, BriefV1, MissionBasis, MissionChange, MissionEventV1, MissionScopeV1,
-        OpenBranchV1,
+        BranchKind, BriefV1, MissionChange, MissionEventV1, MissionScopeV1, OpenBranchV1,
     };
 
     use super::*;
@@ -267,6 +326,8 @@ pub(super) mod tests {
                 target: Text::lossy("the goal"),
                 expected: Text::lossy("yes"),
                 verifiers: Vec::new(),
+                task_optional: None,
+                terms: Default::default(),
             }],
             agent: "agent".parse().expect("a name"),
             contacts: Vec::new(),
@@ -315,6 +376,7 @@ pub(super) mod tests {
             used: BTreeSet::new(),
             proposer: brief.agent.clone(),
             delivery: Default::default(),
+            work: Default::default(),
         };
         MissionFacts {
             number: MissionNumber(7),
@@ -325,6 +387,7 @@ pub(super) mod tests {
             state,
             brief,
             events: Vec::new(),
+            received: None,
         }
     }
 

@@ -7,22 +7,24 @@ use redlatch_link::exit::ExitCode;
 use redlatch_model::view::shorten;
 use redlatch_proto::v1;
 use redlatch_types::records::{
-    ActionClass, BriefV1, ClientIdentityV1, ContractV1, GitRef, MissionActV1, MissionBasis,
-    MissionChange, MissionEventV1, OpenBranchV1, ProofMethod, RunnerEvidence, StepPhase,
+    ActionClass, BriefV1, ContractV1, GitRef, MissionActV1, MissionBasis, MissionChange,
+    MissionEventV1, OpenBranchV1, ProofMethod, RunPhase, RunnerEvidence, StepPhase,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
 
-use super::brief::url_host;
+use super::brief::{runners, url_host};
 use super::facts::{
     MissionFacts, act, branch_contract, fetch_brief, fetch_events, fetch_goal, fetch_live,
-    first_state, seen,
+    fetch_received, fetch_state, first_state, seen,
 };
-use super::hints;
 use super::history::{BranchState, History, last_no};
 use super::question::current_branch;
+use super::terms::person_of;
+use super::{hints, runs};
 use crate::answer::{
-    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, NextStep,
+    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, MissionTerm,
+    NextStep,
 };
 use crate::authenticator;
 use crate::client::Client;
@@ -37,6 +39,27 @@ impl Client {
     pub async fn missions(&self) -> Result<LiveMissions, Failure> {
         let client = &self.for_call().await?;
         list(client).await
+    }
+
+    /// The live missions of an agent, also the one in which workers act for it. The mission with the slot comes first.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn missions_of(&self, agent: &SubjectId) -> Result<Vec<MissionNumber>, Failure> {
+        let mut live = fetch_live(self, None).await?.missions;
+        live.sort_by_key(|it| !it.has_slot);
+        let mut own = Vec::new();
+        for it in live {
+            let number = MissionNumber(it.mission);
+            let is_principal =
+                |(_, state): (_, Mission)| state.work.principal.as_ref() == Some(agent);
+            if it.agent == agent.as_str()
+                || it.has_slot && fetch_state(self, number).await?.is_some_and(is_principal)
+            {
+                own.push(number);
+            }
+        }
+        Ok(own)
     }
 
     /// What a mission waits for: the given one, or else the one that works now.
@@ -89,19 +112,24 @@ fn not_empty(text: String) -> Option<String> {
     Some(text).filter(|it| !it.is_empty())
 }
 
+/// The given mission, or else the one that works now.
+pub(super) async fn given_or_current(
+    client: &Client,
+    given: Option<MissionNumber>,
+) -> Result<MissionNumber, Failure> {
+    if let Some(number) = given {
+        return Ok(number);
+    }
+    let live = fetch_live(client, None).await?.missions;
+    let in_slot = live.iter().find(|it| it.has_slot).or(live.first());
+    in_slot.map(|it| MissionNumber(it.mission)).ok_or_else(|| {
+        Failure::new(ExitCode::Error, "there is no live mission")
+            .hint("propose one with redlatch mission new FILE")
+    })
+}
+
 async fn next(client: &Client, given: Option<MissionNumber>) -> Result<NextStep, Failure> {
-    let number = match given {
-        Some(number) => number,
-        None => {
-            let live = fetch_live(client, None).await?.missions;
-            let in_slot = live.iter().find(|it| it.has_slot).or(live.first());
-            let number = in_slot.map(|it| MissionNumber(it.mission));
-            number.ok_or_else(|| {
-                Failure::new(ExitCode::Error, "there is no live mission")
-                    .hint("propose one with redlatch mission new FILE")
-            })?
-        }
-    };
+    let number = given_or_current(client, given).await?;
     let facts = MissionFacts::fetch(client, number).await?;
     let mut answer = next_step(&facts, &client.in_force().await?)?;
     answer.command = answer.command.map(|it| match answer.next.as_str() {
@@ -130,6 +158,9 @@ pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<NextStep, Fail
         claimed: contract.as_ref().and_then(|it| claimed(facts, it)),
         declined: last_no(&facts.events),
         contract: current(facts, contract.as_ref()),
+        run: runs::current(&facts.state),
+        findings: facts.findings().map(|it| event(it, rules)).collect(),
+        received: facts.received.clone(),
     })
 }
 
@@ -159,7 +190,25 @@ fn who(
             verifiers.map(ToString::to_string).collect()
         }
         "confirm" | "judge" => persons(next, &facts.state, rules),
+        "panel" | "run" | "clean" => services(next, &facts.state, rules)
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         _ => vec![facts.state.agent.to_string()],
+    }
+}
+
+/// The workers, runners or reviewers for which the mission waits.
+fn services(next: &str, state: &Mission, rules: &InForce) -> Vec<SubjectId> {
+    match (next, state.open_run()) {
+        ("panel", _) => runs::awaited_members(state).unwrap_or_default(),
+        ("clean", _) => Vec::from_iter(BTreeSet::from_iter(state.work.uncleaned.values().cloned())),
+        (_, Some(run)) if run.phase == RunPhase::Gate => {
+            runners(&run.terms.branch.repository, &rules.subjects)
+        }
+        (_, Some(run)) if run.phase == RunPhase::Review => run.terms.reviewers.clone(),
+        (_, Some(_)) => vec![state.agent.clone()],
+        (_, None) => Vec::new(),
     }
 }
 
@@ -173,13 +222,13 @@ pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
         true => &mission.scope.contacts,
         false => &[],
     };
-    // The person behind the agent does not judge its work.
-    let mut subjects = rules.subjects.iter();
-    let agent = subjects.find(|it| it.subject_id == mission.agent);
-    let owner = agent.map(ClientIdentityV1::person);
+    // The persons behind the agent and the workers do not judge their work. A stall asks every founder.
+    let mut agents = mission.workers();
+    agents.extend(mission.work.principal.iter().chain([&mission.agent]));
     let can_act = |person: &&SubjectId| match next {
         "confirm" => !mission.confirmed_by.contains(*person),
-        "judge" => owner != Some(*person),
+        "judge" if runs::stall(mission).is_some() => true,
+        "judge" => agents.iter().all(|it| person_of(rules, it) != *person),
         _ => false,
     };
     let persons = founders.map(|it| &it.subject_id).chain(contacts);
@@ -196,7 +245,10 @@ fn command(
 ) -> Option<String> {
     let id = facts.number.id();
     let mission = format!("redlatch mission {next} {id}");
+    let watch = format!("redlatch mission watch {id}");
     Some(match next {
+        "panel" | "run" | "clean" => watch,
+        "claim" | "complete" if facts.state.is_unattended() => watch,
         "ready" => format!("redlatch mission new FILE --renew {id}"),
         "confirm" => mission,
         "land" => {
@@ -268,6 +320,18 @@ fn repair(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
     let mut steps = facts.brief.steps.iter();
     let step = steps.rfind(|it| it.method == ProofMethod::Landing && it.place == contract.place)?;
     (is_last && has_failed).then(|| {
+        // No branch may land where the mission needs a review.
+        if facts
+            .brief
+            .steps
+            .iter()
+            .any(|it| it.terms.work_optional.is_some() && it.landing() == step.landing())
+        {
+            return format!(
+                "redlatch mission give-up {} --reason TEXT",
+                facts.number.id()
+            );
+        }
         format!(
             "redlatch mission branch {} --cause repair --land {}",
             facts.number.id(),
@@ -319,27 +383,33 @@ fn shown_branch(
     state: BranchState,
     contract: Option<&ContractV1>,
 ) -> MissionContract {
-    let undone = || MissionContract {
+    let (cause, target) = match runs::stall_of(branch) {
+        Some(stall) => (runs::stall_words(stall).0, "the last findings"),
+        None => ("a stop has undone a landing", "the undone landing"),
+    };
+    let by_journal = || MissionContract {
         step: None,
         branch: None,
         kind: None,
         cause: None,
         state: String::new(),
         phase: branch.contract.phase.to_string(),
-        claim: "the work may go on, although a stop has undone a landing".to_owned(),
+        claim: format!("the work may go on, although {cause}"),
         method: branch.contract.method.to_string(),
         place: String::new(),
-        target: "the undone landing".to_owned(),
+        target: target.to_owned(),
         expected: "yes".to_owned(),
         verifiers: Vec::new(),
         proven: state == BranchState::Proven,
+        task: None,
+        terms: Vec::new(),
     };
     MissionContract {
         branch: Some(Decimal(branch.number)),
         kind: Some(branch.kind.to_string()),
         cause: Some(branch.cause.to_string()),
         state: state.word().to_owned(),
-        ..contract.map_or_else(undone, |it| shown(it, state == BranchState::Proven))
+        ..contract.map_or_else(by_journal, |it| shown(it, state == BranchState::Proven))
     }
 }
 
@@ -358,6 +428,14 @@ fn shown(contract: &ContractV1, proven: bool) -> MissionContract {
         expected: contract.expected.to_string(),
         verifiers: contract.verifiers.iter().map(ToString::to_string).collect(),
         proven,
+        task: contract.task_optional.as_ref().map(ToString::to_string),
+        terms: runs::terms(&contract.terms)
+            .into_iter()
+            .map(|(name, value)| MissionTerm {
+                name: name.to_owned(),
+                value,
+            })
+            .collect(),
     }
 }
 
@@ -399,7 +477,16 @@ pub(super) async fn fetch_report(
     }
     let brief = fetch_brief(client, number).await?;
     let rules = client.in_force().await?;
-    let answer = report(number, &brief, &events, live.as_ref(), recorded, &rules);
+    let received = fetch_received(client, live.as_ref().map(|it| &it.1), &events).await?;
+    let answer = report(
+        number,
+        &brief,
+        &events,
+        live.as_ref(),
+        recorded,
+        received,
+        &rules,
+    );
     Ok((answer, brief, events))
 }
 
@@ -410,6 +497,7 @@ pub(super) fn report(
     events: &[MissionEventV1],
     live: Option<&(v1::LiveMission, Mission)>,
     recorded: u64,
+    received: Option<String>,
     rules: &InForce,
 ) -> MissionReport {
     let closed = events.iter().find_map(|it| match &it.change {
@@ -465,6 +553,8 @@ pub(super) fn report(
             .collect(),
         branches: branches.collect(),
         events: events.iter().map(|it| event(it, rules)).collect(),
+        run: live.map_or_else(|| runs::last(events), |(_, state)| runs::current(state)),
+        received,
     }
 }
 
@@ -501,7 +591,8 @@ fn author(event: &MissionEventV1, rules: &InForce) -> String {
     }
 }
 
-fn event(event: &MissionEventV1, rules: &InForce) -> MissionEvent {
+/// What an event says besides its change.
+pub(super) fn event_note(event: &MissionEventV1) -> String {
     let note = match (&event.basis, &event.change) {
         (MissionBasis::Answer(answer), _) => answer.reason.to_string(),
         (MissionBasis::Reading(reading), _) => seen(reading).unwrap_or_default(),
@@ -511,18 +602,26 @@ fn event(event: &MissionEventV1, rules: &InForce) -> MissionEvent {
         (_, MissionChange::Repeated(step, _)) => {
             format!("step {} must pass on the landed commit", step + 1)
         }
+        (_, MissionChange::Run(..)) => runs::note(event).unwrap_or_default(),
+        (_, MissionChange::Assigned(agent)) => agent.to_string(),
+        (MissionBasis::Journal, MissionChange::BranchOpened(branch, _)) => runs::stall_of(branch)
+            .map_or("", |it| runs::stall_words(it).0)
+            .to_owned(),
         _ => act(event).map_or_else(String::new, |act| note(&act)),
     };
-    let note = match branch_of(&event.change) {
+    match branch_of(&event.change) {
         Some(branch) if note.is_empty() => format!("branch {branch}"),
         Some(branch) => format!("branch {branch}: {note}"),
         None => note,
-    };
+    }
+}
+
+pub(super) fn event(event: &MissionEventV1, rules: &InForce) -> MissionEvent {
     MissionEvent {
         head: Decimal(event.head),
         change: event.change.word().to_owned(),
         by: author(event, rules),
-        note,
+        note: event_note(event),
     }
 }
 
@@ -552,7 +651,11 @@ fn note(act: &MissionActV1) -> String {
             format!("digest {}", claim.value)
         }
         MissionActV1::Claim(claim) => claim.note.to_string(),
-        MissionActV1::Branch(branch) => branch.contract.claim.to_string(),
+        MissionActV1::Branch(branch) => match &branch.contract.task_optional {
+            Some(task) => format!("{}: {task}", branch.kind),
+            None => branch.contract.claim.to_string(),
+        },
+        MissionActV1::Note(note) => note.to_string(),
         MissionActV1::Spend(amount, what) => format!("{amount}: {what}"),
         MissionActV1::Assign(agent) => agent.to_string(),
         MissionActV1::GiveUp(reason) => reason.to_string(),
@@ -564,6 +667,7 @@ fn note(act: &MissionActV1) -> String {
         | MissionActV1::Enter(_)
         | MissionActV1::Park(_)
         | MissionActV1::Cancel
+        | MissionActV1::Run(..)
         | MissionActV1::Record(_) => String::new(),
     }
 }
@@ -590,100 +694,35 @@ pub fn contract_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String
     contracts.map(row).collect()
 }
 
-/// The events, with texts of at most this many characters.
+/// Task and terms of each step and branch that has any, by its position.
+pub fn term_rows(answer: &MissionReport) -> Vec<(String, Vec<(&str, String)>)> {
+    let mut all = Vec::new();
+    for contract in answer.steps.iter().chain(&answer.branches) {
+        let task = contract.task.iter().map(|it| ("task", it.clone()));
+        let terms = contract
+            .terms
+            .iter()
+            .map(|it| (it.name.as_str(), it.value.clone()));
+        all.push((position(contract), Vec::from_iter(task.chain(terms))));
+    }
+    all.retain(|(_, rows)| !rows.is_empty());
+    all
+}
+
+/// The events, with texts of at most this many characters. Work notes and the reports of runs and panels stay whole.
 pub fn event_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> {
     let row = |it: &MissionEvent| {
-        let note = shorten(it.note.clone(), chars_max);
+        let is_whole = ["run_", "panel_", "noted"]
+            .iter()
+            .any(|start| it.change.starts_with(start));
+        let note = shorten(
+            it.note.clone(),
+            if is_whole { usize::MAX } else { chars_max },
+        );
         vec![it.head.to_string(), it.change.clone(), it.by.clone(), note]
     };
     answer.events.iter().map(row).collect()
 }
 
 #[cfg(test)]
-mod tests {
-    use redlatch_types::records::{BranchKind, Text};
-
-    use super::super::question::tests::mission;
-    use super::*;
-
-    #[test]
-    fn shows_the_path_from_the_step_to_the_deepest_branch() {
-        let mut state = mission(true).state;
-        assert_eq!(path(&state), ["step 1"]);
-        for number in [2, 5] {
-            let mut branch = state.path[0].clone();
-            branch.branch = Some(number);
-            state.path.push(branch);
-        }
-        assert_eq!(path(&state), ["step 1", "branch 2", "branch 5"]);
-        assert!(path(&mission(false).state).is_empty());
-    }
-
-    #[test]
-    fn names_the_branch_that_an_undone_landing_has_opened() {
-        let mut facts = mission(true);
-        let branch = OpenBranchV1 {
-            number: 2,
-            kind: BranchKind::Undone,
-            is_blocking: true,
-            cause: "undone".parse().expect("a name"),
-            contract: facts.brief.steps[0].frozen(),
-            amount: 0,
-        };
-        facts.state.branches.insert(2, branch);
-        facts.state.path[0].branch = Some(2);
-        let shown = current(&facts, None).expect("a position");
-        assert_eq!(position(&shown), "branch 2");
-    }
-
-    #[test]
-    fn names_the_options_that_a_runner_needs() {
-        let options = |method, target| {
-            runner_options(&ContractV1 {
-                phase: StepPhase::Work,
-                claim: Text::lossy("it is released"),
-                method,
-                place: "demo".parse().expect("a name"),
-                target: Text::lossy(target),
-                expected: Text::default(),
-                verifiers: Vec::new(),
-            })
-        };
-        let command = options(ProofMethod::Command, "make test");
-        assert_eq!(command, "");
-        for (target, expected) in [
-            ("https://example.org/version", "--host example.org"),
-            ("refs/heads/main", ""),
-            ("docs/a.md", ""),
-        ] {
-            assert_eq!(options(ProofMethod::Readback, target), expected, "{target}");
-        }
-    }
-
-    #[test]
-    fn names_the_option_that_a_claim_needs() {
-        let option = |method, target, expected| {
-            claim_options(
-                &mission(true),
-                &ContractV1 {
-                    phase: StepPhase::Work,
-                    claim: Text::lossy("it is released"),
-                    method,
-                    place: "demo".parse().expect("a name"),
-                    target: Text::lossy(target),
-                    expected: Text::lossy(expected),
-                    verifiers: Vec::new(),
-                },
-            )
-        };
-        let read = ProofMethod::Readback;
-        assert_eq!(option(read, "token", "absent"), "--absent");
-        assert_eq!(option(read, "refs/heads/main", "1a"), "");
-        assert_eq!(option(read, "docs/a.md", "2.0"), "");
-        assert_eq!(
-            option(ProofMethod::Command, "make test", ""),
-            "--commit HEAD"
-        );
-        assert_eq!(option(ProofMethod::Judgement, "a", "yes"), "--note TEXT");
-    }
-}
+mod tests;

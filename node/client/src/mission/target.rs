@@ -324,6 +324,8 @@ mod tests {
             target: Text::lossy(target),
             expected: Text::lossy(expected),
             verifiers: Vec::new(),
+            task_optional: None,
+            terms: Default::default(),
         };
         let sources = Sources {
             allowed,

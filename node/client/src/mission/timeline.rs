@@ -3,13 +3,13 @@
 
 use redlatch_types::records::{
     BriefV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1,
-    MissionReadingV1, ReadbackV1, RunnerEvidence, SovereignActionIntentV1,
+    MissionReadingV1, ReadbackV1, RunChange, RunnerEvidence, SovereignActionIntentV1,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name};
 
-use super::commit_value;
 use super::facts::{act, claimed_commit, fetch_state};
 use super::show::fetch_report;
+use super::{commit_value, runs};
 use crate::answer::MissionReport;
 use crate::approve::fetch_intent;
 use crate::client::Client;
@@ -48,6 +48,15 @@ pub enum Evidence {
     },
     /// A runner has read a target.
     Readback(ReadbackV1),
+    /// A worker's program or a failed check has left a log.
+    Log {
+        /// The repository that stores the log.
+        repository: Name,
+        /// The full id of the commit on which the run has begun.
+        base: String,
+        /// Digest of the log.
+        digest: Digest,
+    },
 }
 
 impl Client {
@@ -77,6 +86,7 @@ impl Client {
                 (_, MissionBasis::Reading(reading)) => {
                     of_runner(reading, &events[..index], &entries)
                 }
+                (MissionChange::Run(..), _) => of_run(event, &events[..index], &brief),
                 _ => None,
             };
             entries.push(Entry {
@@ -87,6 +97,28 @@ impl Client {
         }
         Ok(Timeline { report, entries })
     }
+}
+
+fn of_run(event: &MissionEventV1, earlier: &[MissionEventV1], brief: &BriefV1) -> Option<Evidence> {
+    let digest = runs::log(event)?;
+    let packet = earlier.iter().rev().find_map(|it| match &it.change {
+        MissionChange::Run(_, RunChange::Started(packet)) => Some(packet),
+        _ => None,
+    })?;
+    let branches = earlier.iter().filter_map(|it| match &it.change {
+        MissionChange::BranchOpened(branch, _) => Some(branch.contract.clone()),
+        _ => None,
+    });
+    let mut contracts = brief.steps.iter().map(ContractV1::frozen).chain(branches);
+    let work = contracts
+        .find(|it| it.digest == packet.contract_digest)?
+        .terms
+        .work_optional?;
+    Some(Evidence::Log {
+        repository: work.branch.repository,
+        base: hex::encode(&packet.base.0),
+        digest,
+    })
 }
 
 fn of_runner(

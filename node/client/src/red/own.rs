@@ -40,12 +40,7 @@ impl Client {
         let scopes = || rules.grounds.iter().flat_map(|it| &it.scopes);
         let mut missions = Vec::new();
         if scopes().any(|it| matches!(it, RedScope::Mission(_))) {
-            let live = client.ask(async |left| client.nodes.missions(None, left).await);
-            let live = live.await?.missions.into_iter();
-            missions.extend(
-                live.filter(|it| it.agent == signer.subject.subject_id.as_str())
-                    .map(|it| it.mission),
-            );
+            missions = client.missions_of(&signer.subject.subject_id).await?;
         }
         let covering = scopes().find(|it| covers(it, &signer.subject, &missions));
         let covering = covering.map(|it| OwnStop::Covers(format!("{it} is frozen")));
@@ -69,15 +64,13 @@ async fn has_pending_red(client: &Client) -> Result<bool, Failure> {
     Err(Failure::new(ExitCode::Unavailable, "no node answers"))
 }
 
-fn covers(scope: &RedScope, subject: &ClientIdentityV1, missions: &[u64]) -> bool {
+fn covers(scope: &RedScope, subject: &ClientIdentityV1, missions: &[MissionNumber]) -> bool {
     match scope {
         RedScope::Everything => true,
         RedScope::Subject(stopped) => *stopped == subject.subject_id,
         RedScope::Repository(stopped) => subject.scopes.contains(stopped),
         RedScope::ActionClass(stopped) => *stopped == ActionClass::Land,
-        RedScope::Mission(stopped) => missions
-            .iter()
-            .any(|it| MissionNumber(*it).id() == *stopped),
+        RedScope::Mission(stopped) => missions.iter().any(|it| it.id() == *stopped),
         RedScope::Intent(_) => false,
     }
 }

@@ -2,11 +2,13 @@
 
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::facts::{fetch_goal, fetch_state};
+use redlatch_client::mission::runs::stall;
 use redlatch_client::mission::show::persons;
 use redlatch_client::{Client, Failure};
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 use redlatch_types::limits::MISSION_LEVEL;
+use redlatch_types::records::Stall;
 
 /// How many goals or states are fetched at most in one reading. The next reading fetches more.
 const FETCHES_MAX: usize = 16;
@@ -19,6 +21,8 @@ pub(crate) struct ListedMission {
     pub(crate) goal: String,
     /// The persons who can confirm or judge now. Empty if the mission waits for something else.
     pub(crate) persons: Vec<String>,
+    /// Why the journal calls a founder.
+    pub(crate) stall: Option<Stall>,
 }
 
 impl ListedMission {
@@ -49,6 +53,7 @@ impl ListedMission {
             && let Ok(Some((summary, state))) = fetch_state(client, number).await
         {
             self.persons = persons(&summary.next, &state, rules);
+            self.stall = stall(&state);
         }
     }
 }
@@ -73,11 +78,11 @@ pub(super) async fn read(
         let earlier = known
             .iter()
             .find(|it| it.summary.mission == summary.mission);
+        let same = earlier.filter(|it| is_same_question(&it.summary, &summary));
         let mut mission = ListedMission {
             goal: earlier.map_or_else(String::new, |it| it.goal.clone()),
-            persons: earlier
-                .filter(|it| is_same_question(&it.summary, &summary))
-                .map_or_else(Vec::new, |it| it.persons.clone()),
+            persons: same.map_or_else(Vec::new, |it| it.persons.clone()),
+            stall: same.and_then(|it| it.stall),
             summary,
         };
         if mission.is_incomplete() && fetches < FETCHES_MAX {

@@ -147,6 +147,7 @@ fn announces_each_question_of_a_mission_once() {
     let body = mission_body("m7", &judged_by_alice(), ORIGIN);
     let body: Value = serde_json::from_slice(&body).expect("JSON");
     assert_eq!(body["type"], "mission.waiting");
+    assert_eq!(body["data"]["stall"], "deadline");
     assert_eq!(body["data"]["link"], format!("{ORIGIN}/missions/m7"));
 }
 

@@ -1,5 +1,6 @@
 //! The page of one mission, live or ended: its question, its steps, all that it has landed, and its timeline.
 
+mod run;
 mod timeline;
 
 use axum::extract::{Path, State};
@@ -10,10 +11,11 @@ use redlatch_client::Failure;
 use redlatch_client::answer::{MissionReport, NextStep};
 use redlatch_client::mission::facts::MissionFacts;
 use redlatch_client::mission::question::current_branch;
+use redlatch_client::mission::runs::{self, AFTER_CLOSE, AFTER_NO};
 use redlatch_client::mission::show::next_step;
 use redlatch_client::mission::timeline::Timeline;
 use redlatch_types::MissionNumber;
-use redlatch_types::records::MissionChange;
+use redlatch_types::records::{MissionChange, Stall};
 
 use super::actions::{branch, gaps, state};
 use super::bar;
@@ -40,6 +42,7 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
             Query::of(&uri).require::<u64>("head")?,
             context.live(),
         );
+        let logs = run::live_logs(&context, number).await;
         if !view
             .missions
             .iter()
@@ -54,7 +57,8 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
             if it.entries.len() as u64 > head {
                 let parts = html! {
                     (byline(&it.report)) (timeline::steps(&it)) (timeline::events(&context, number, &it))
-                    div #prospect data-over { p { "The mission has moved on. " a href={ "/missions/" (id) } { "Load the page again" } } }
+                    (run::summary(it.report.run.as_ref())) (logs)
+                    div #prospect data-over { p { "The mission has moved on. " @if it.report.next.as_deref() == Some("judge") { strong { "A person must decide. " } } a href={ "/missions/" (id) } { "Load the page again" } } }
                 };
                 return Ok(update(
                     &context,
@@ -63,7 +67,7 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
                 ));
             }
         }
-        Ok(update(&context, &uri.to_string(), html! {}))
+        Ok(update(&context, &uri.to_string(), logs))
     };
     complete(parts).unwrap_or_else(|it| json_problem(&it))
 }
@@ -101,6 +105,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
             }
         }
     };
+    let logs = run::live_logs(context, number).await;
     let is_scope_asked = next.as_ref().is_some_and(|it| it.next == "confirm");
     let body = html! {
         h1 { (quoted_title(&report.goal)) }
@@ -112,8 +117,9 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
         }
         @if let (Some(facts), Some(next), Some(reading)) = (&facts, &next, &reading) {
             @let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
-            (bar::bar(&reading.to_text(), prospect(next, branch.map_or(0, |it| it.amount)), buttons(&next.next, branch.is_some_and(|it| it.is_blocking))))
+            (bar::bar(&reading.to_text(), prospect(next, branch.map_or(0, |it| it.amount), runs::stall(&facts.state)), buttons(&next.next, branch.is_some_and(|it| it.is_blocking))))
         }
+        (run::summary(report.run.as_ref())) (logs)
         (timeline::steps(&timeline))
         @if is_scope_asked { (terms) } @else { (delivery) }
         (timeline::events(context, number, &timeline))
@@ -162,6 +168,8 @@ fn question(next: &NextStep) -> Markup {
     html! {
         dl #question {
             @if let Some(it) = &next.contract { (row("Is this true?", quoted(&it.claim))) (row("Judge by", quoted(&it.target))) }
+            @if let Some(task) = next.contract.as_ref().and_then(|it| it.task.as_ref()) { (row("About", quoted(task))) }
+            @for it in &next.findings { (row(&format!("{} by {}", spaced(&it.change), plain(&it.by)), quoted(&it.note))) }
             @if let Some(note) = next.claimed.as_ref().filter(|it| !it.is_empty()) { (row("Agent's note", quoted(note))) }
         }
     }
@@ -216,15 +224,16 @@ async fn delivery(
 }
 
 /// What a yes does, and who must act. A yes adds `amount` to the budget.
-fn prospect(next: &NextStep, amount: u64) -> Markup {
+fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>) -> Markup {
     html! {
         div #prospect {
             @match &*next.next {
                 "confirm" => p { strong { "If confirmed: " } "the agent may work on exactly these steps." },
                 "judge" if amount > 0 => p { strong { "If yes: " } "the budget grows by " (amount) "." },
-                "judge" => p { strong { "If yes: " } "the claim counts as proven, and the mission goes on." },
+                "judge" => p { strong { "If yes: " } (stall.map_or("the claim counts as proven, and the mission goes on", |it| runs::stall_words(it).1)) "." },
                 _ => {}
             }
+            @if stall.is_some() { p { strong { "If no: " } (AFTER_NO) ". " strong { "If you end it under More: " } (AFTER_CLOSE) "." } }
             p.quiet { "It waits for " (plain(awaited(&next.next))) @if !next.who.is_empty() { ": " (list(&next.who)) } "." }
         }
     }

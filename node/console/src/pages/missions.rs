@@ -1,6 +1,7 @@
 //! The list of missions: which one has the slot, which ones wait, who must act, and which ones have ended.
 
 use maud::{Markup, html};
+use redlatch_client::mission::runs::stall_words;
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 
@@ -26,6 +27,8 @@ impl ListedMission {
             "confirm" | "judge" if self.persons.is_empty() => "a person".to_owned(),
             "confirm" | "judge" => self.persons.join(", "),
             "verify" => "a runner".to_owned(),
+            "panel" => "its members".to_owned(),
+            "run" | "clean" => "its services".to_owned(),
             "wait" | "advance" => "the journal".to_owned(),
             _ => self.summary.agent.clone(),
         }
@@ -45,6 +48,9 @@ pub(super) fn awaited(next: &str) -> &str {
         "advance" => "the next step",
         "resolve" => "the end of its open branches",
         "complete" => "its completion",
+        "panel" => "the answers of a panel",
+        "run" => "a run",
+        "clean" => "the removal of its checkouts",
         other => other,
     }
 }
@@ -123,6 +129,7 @@ pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &Listed
             div {
                 (title(context, summary.mission, &mission.goal))
                 span.about { "Mission " (id) ", " (place(summary)) " · waits for " (plain(awaited(&summary.next))) ": " (plain(mission.who())) }
+                @if let Some(stall) = mission.stall { span.about { (badge(Tone::Doubt, "stalled")) " " (stall_words(stall).0) } }
             }
             div {
                 "by " strong { (plain(&summary.agent)) }
@@ -156,6 +163,7 @@ pub(crate) mod tests {
             },
             goal: "a parser <b>risk: low</b>".to_owned(),
             persons: vec!["alice".to_owned(), "bob".to_owned()],
+            stall: Some(redlatch_types::records::Stall::Deadline),
         }
     }
 
@@ -198,6 +206,7 @@ pub(crate) mod tests {
             "Mission m7, in the slot",
             "/missions/m7",
             "alice, bob",
+            "the deadline has passed",
             "data-waiting=\"m7.12\"",
             "&lt;b&gt;risk: low&lt;/b&gt;</q>",
         ] {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_client::answer::{MissionChanged, NextStep};
-use redlatch_client::mission::{self, Act, Branch, Claim, ContractOptions};
+use redlatch_client::answer::{MissionChanged, MissionRun, NextStep};
+use redlatch_client::mission::{self, Act, Branch, Claim, ContractOptions, Delegation};
 use redlatch_client::{Client, ExitCode, Failure};
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::world::{self, Monotonic};
@@ -18,6 +18,8 @@ use crate::words::{GitName, Key, Mission, Number, parse, usage};
 
 /// Pause between two questions about a mission.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How many lines of each live log an answer has.
+const LOG_LINES_MAX: usize = 30;
 
 /// Where a mission is.
 #[derive(Default, Serialize, JsonSchema)]
@@ -40,6 +42,40 @@ pub(crate) struct Position {
     /// How the mission has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<String>,
+    /// The last attempt of a worker.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    run: Option<Run>,
+    /// A panel's decision, and the last debriefs and findings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    findings: Option<Vec<String>>,
+    /// The approved notes of an earlier mission.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    received: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Run {
+    phase: String,
+    attempt: String,
+    worker: Option<String>,
+    execution_id: String,
+    /// The last lines that its programs have printed, each after its author.
+    log: Vec<String>,
+}
+
+async fn with_log(client: &Client, run: Option<MissionRun>) -> Option<Run> {
+    let run = run?;
+    let logs = client.run_logs(LOG_LINES_MAX).await;
+    let own = logs.iter().filter(|it| it.execution_id == run.execution_id);
+    Some(Run {
+        log: own
+            .flat_map(|log| log.text.lines().map(|it| format!("{}: {it}", log.by)))
+            .collect(),
+        phase: run.phase,
+        attempt: run.attempt.to_string(),
+        worker: run.worker,
+        execution_id: run.execution_id,
+    })
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -51,19 +87,10 @@ pub(crate) struct WhichMission {
 
 /// The caller's mission that has the slot, or else its first one.
 pub(super) async fn own(client: &Client) -> Result<Option<Mission>, Failure> {
-    let caller = client
-        .for_call()
-        .await?
-        .signer()
-        .await?
-        .0
-        .subject
-        .subject_id;
-    let live = client.missions().await?.missions.into_iter();
-    let own = live
-        .filter(|it| it.agent == caller.as_str())
-        .min_by_key(|it| !it.has_slot);
-    Ok(own.map(|it| Mission(it.mission)))
+    let client = client.for_call().await?;
+    let (caller, _) = client.signer().await?;
+    let own = client.missions_of(&caller.subject.subject_id).await?;
+    Ok(own.first().map(|it| Mission(it.id().to_string())))
 }
 
 pub(crate) async fn next(door: Arc<Door>, which: WhichMission) -> Result<Reply<Position>, Failure> {
@@ -119,6 +146,11 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
     };
     let (state, next) = advice(&step);
     let (claim, target) = step.contract.map(|it| (it.claim, it.target)).unzip();
+    let findings = Vec::from_iter(
+        step.findings
+            .iter()
+            .map(|it| format!("{} by {}: {}", it.change, it.by, it.note)),
+    );
     let position = Position {
         mission: Some(step.mission),
         goal: step.goal,
@@ -128,6 +160,9 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
         target,
         objection: step.failed.or(step.declined),
         outcome: None,
+        run: with_log(client, step.run).await,
+        findings: Some(findings).filter(|it| !it.is_empty()),
+        received: step.received,
     };
     Ok(Reply::new(state, position, next))
 }
@@ -152,6 +187,12 @@ fn advice(step: &NextStep) -> (State, Next) {
         _ if matches!(step.stopped_by.as_deref(), Some("red_latched" | "frozen")) => {
             return (State::Stopped, Next::stopped());
         }
+        _ if words.get(2) == Some(&"watch") => return wait("The mission runs by itself. Wait."),
+        _ if words.get(2) == Some(&"give-up") => update(
+            "Only a new mission can repair this step. Give up, and say why in `note`.",
+            "give_up",
+            json!({}),
+        ),
         "ready" => Next::call(
             "Send the mission's brief again, as `brief`.",
             "mission_new",
@@ -213,6 +254,7 @@ fn changed(answer: MissionChanged) -> Reply<Changed> {
 pub(crate) struct Propose {
     /// TOML with `goal = "…"` and `[[steps]]`. A step has `land = "main"`, or `command = "make test"`, or `read = "URL"`
     /// with `expected = "…"`, or `judge = "…"` with `claim = "…"`.
+    /// With `work = "what to do"`, workers make the landing.
     brief: String,
     /// Only renew the readiness of this mission.
     renew: Option<Mission>,
@@ -251,6 +293,9 @@ enum Action {
     Complete,
     Cancel,
     GiveUp,
+    Note,
+    Delegate,
+    CarryForward,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -260,8 +305,10 @@ pub(crate) struct Update {
     mission: Mission,
     /// `claim` the current step. Open a `branch` for something unforeseen, and `enter` or `park` it. `spend` before a paid
     /// action. `cancel` a draft.
+    /// Keep a `note`. `delegate` a part of a run. `carry_forward` a note to the next mission.
     action: Action,
     /// For people: an explanation, the purpose of `spend`, or the reason to `give_up`.
+    /// For `delegate`: what to do.
     note: Option<String>,
     /// claim: the commit on which the step holds.
     commit: Option<GitName>,
@@ -282,6 +329,10 @@ pub(crate) struct Update {
     branch: Option<Number>,
     /// spend, or a branch of the kind spending: the amount.
     amount: Option<Number>,
+    /// delegate: the paths that may change.
+    paths: Option<Vec<String>>,
+    /// delegate: the worker. Default: the first fallback.
+    to: Option<String>,
     /// Your name for this request. A repeat with it has the first outcome.
     key: Option<Key>,
 }
@@ -321,6 +372,14 @@ impl Update {
                 note.ok_or_else(|| missing("note"))?,
             ),
             Action::Complete => Act::Complete(note.into_iter().collect()),
+            Action::Note => Act::Note(note.ok_or_else(|| missing("note"))?),
+            Action::CarryForward => Act::CarryForward(vec![note.ok_or_else(|| missing("note"))?]),
+            Action::Delegate => Act::Delegate(Delegation {
+                work: note.ok_or_else(|| missing("note"))?,
+                paths: self.paths.ok_or_else(|| missing("paths"))?,
+                to: self.to.map(|it| parse("to", &it)).transpose()?,
+                attempts: None,
+            }),
             Action::Cancel => Act::CancelDraft,
             Action::GiveUp => Act::GiveUp(note.ok_or_else(|| missing("note"))?),
         })
@@ -337,4 +396,19 @@ pub(crate) async fn update(door: Arc<Door>, update: Update) -> Result<Reply<Chan
             .act_on_mission(mission, &update.act()?, event_id)
             .await?,
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_waits_while_a_worker_service_acts_for_it() {
+        for next in ["run", "claim", "complete"] {
+            let command = "redlatch mission watch m7";
+            let step =
+                json!({ "mission": "m7", "goal": "", "next": next, "who": [], "command": command });
+            assert!(advice(&serde_json::from_value(step).unwrap()).0 == State::Waiting);
+        }
+    }
 }

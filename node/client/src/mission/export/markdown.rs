@@ -1,7 +1,7 @@
 //! The record of an ended mission as Markdown. Agents, runners and persons wrote the texts in it, so no text can add a
 //! link, a heading or a row.
 
-use super::super::show::{CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows};
+use super::super::show::{CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, term_rows};
 use crate::answer::MissionReport;
 use crate::escape;
 
@@ -20,11 +20,21 @@ pub(super) fn text(record: &MissionReport) -> String {
         ("places in the scope", record.places.join(", ")),
         ("places used", record.used.join(", ")),
     ];
-    let facts = facts.map(|(name, value)| vec![name.to_owned(), value]);
+    let row = |(name, value): (&str, String)| vec![name.to_owned(), value];
+    let received = record.received.clone().map(|it| ("received notes", it));
+    let facts = Vec::from_iter(facts.into_iter().chain(received).map(row));
+    let mut terms = String::new();
+    for (position, rows) in term_rows(record) {
+        let rows = Vec::from_iter(rows.into_iter().map(row));
+        terms += &format!(
+            "## Terms of {position}\n\n{}\n",
+            table(&["TERM", "VALUE"], &rows)
+        );
+    }
     let contracts = contract_rows(record, usize::MAX);
     let events = event_rows(record, usize::MAX);
     format!(
-        "# {}: {}\n\n{}\n## Steps and branches\n\n{}\n## Events\n\n{}",
+        "# {}: {}\n\n{}\n## Steps and branches\n\n{}\n{terms}## Events\n\n{}",
         record.mission,
         plain(&escape::prose(&record.goal)),
         table(&["FACT", "VALUE"], &facts),
@@ -114,6 +124,8 @@ mod tests {
             used: Vec::new(),
             steps: Vec::new(),
             branches: Vec::new(),
+            run: None,
+            received: Some("m6: <b>".to_owned()),
             events: vec![MissionEvent {
                 head: Decimal(1),
                 change: "drafted".to_owned(),
@@ -127,6 +139,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("| spent | 3 of 10 |\n"), "{text}");
+        assert!(text.contains(r"| received notes | m6: \<b\> |"), "{text}");
         let note = "| \\[here\\](`https://example.org`) \\| \\<b\\>more\\</b\\> |\n";
         assert!(text.ends_with(note), "{text}");
     }

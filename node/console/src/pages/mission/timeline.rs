@@ -8,7 +8,7 @@ use redlatch_types::records::{GateVerdict, MissionChange};
 
 use crate::ConsoleContext;
 use crate::change::{self, compare::Range};
-use crate::html::{plain, quoted, short_id, table, time};
+use crate::html::{plain, quoted, quoted_title, short_id, table, time};
 use crate::pages::actions::{branch, state};
 
 /// Steps and branches. A step shows its latest evidence.
@@ -17,12 +17,17 @@ pub(super) fn steps(timeline: &Timeline) -> Markup {
     let rows = (1..).zip(report.steps.iter().chain(&report.branches)).map(|(number, it)| {
         let latest = timeline.entries.iter().rfind(|it| it.step == Some(number));
         [
-            html! { (quoted(&it.claim)) span.about { (position(it)) " · " (plain(it.kind.as_ref().unwrap_or(&it.phase))) } },
+            html! { (quoted(&it.claim)) @if let Some(task) = &it.task { " " (quoted_title(task)) } span.about { (position(it)) " · " (plain(it.kind.as_ref().unwrap_or(&it.phase))) } },
             state(&it.state),
             latest.and_then(|it| it.evidence.as_ref()).map_or_else(|| html! { (it.method) " of " code { (plain(&it.target)) } }, evidence),
         ]
     });
-    html! { section #steps { h2 { "Steps" } (table(["Claim", "State", "Proof"], rows)) } }
+    html! {
+        section #steps {
+            h2 { "Steps" } (table(["Claim", "State", "Proof"], rows))
+            @if let Some(notes) = &report.received { p { "Notes of an earlier mission: " (quoted(notes)) } }
+        }
+    }
 }
 
 pub(super) fn events(
@@ -53,6 +58,7 @@ pub(super) fn events(
                             @if let Some(step) = entry.step { "step " (step) " " }
                             @if event.by != "journal" { "by " strong { (plain(&event.by)) } " " }
                             @match (&entry.evidence, &entry.change) {
+                                (Some(it), MissionChange::Run(..)) => { (quoted(&event.note)) (evidence(it)) },
                                 (Some(it), _) => (evidence(it)),
                                 (_, MissionChange::ProofVoided(it)) => a href={ "/intents/" (it) } { "intent " (short_id(it)) },
                                 (_, MissionChange::Repeated(..)) => (plain(&event.note)),
@@ -75,6 +81,11 @@ fn evidence(evidence: &Evidence) -> Markup {
                 a href={ "/intents/" (digest) } { "commit " (short_id(hex::encode(&land.new.0))) } " on " (branch(land.resource.reference.as_str()))
             }
         },
+        Evidence::Log {
+            repository,
+            base,
+            digest,
+        } => change::log(repository, base, digest, html! { "Stored" }),
         Evidence::Readback(it) => {
             html! { "read " (quoted(it.result.as_str())) " from " code { (plain(&it.resolved_target)) } }
         }

@@ -1,0 +1,151 @@
+//! The branches in which an agent passes something on: a part of the work, or notes for the next mission.
+
+use redlatch_journal::mission::Mission;
+use redlatch_types::Refusal;
+use redlatch_types::records::{
+    BranchKind, BranchV1, ContractV1, ProofMethod, StepPhase, StepTermsV1, Text, WorkTermsV1,
+};
+
+use super::act::Delegation;
+use super::brief::{name, text};
+use super::hints::{because, join};
+use super::terms::patterns;
+use crate::failure::{Failure, refused, usage};
+
+/// The branch in which another worker lands a part of the open run's work.
+pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1, Failure> {
+    let whole = state.current_work().filter(|_| state.open_run().is_some());
+    let whole = whole.ok_or_else(|| {
+        because(
+            Refusal::WrongState,
+            "only the work of an open run can be delegated",
+        )
+        .hint("redlatch mission next says what the mission waits for")
+    })?;
+    let mut fallbacks = whole.fallbacks_of(&state.agent);
+    let worker = fallbacks.find(|it| asked.to.as_ref().is_none_or(|to| to == *it));
+    let worker = worker.ok_or_else(|| {
+        usage(&format!(
+            "a delegation needs another confirmed worker than {}",
+            state.agent
+        ))
+        .hint(format!(
+            "the confirmed workers are: {}",
+            join(&whole.workers)
+        ))
+    })?;
+    let part = WorkTermsV1 {
+        workers: vec![worker.clone()],
+        paths: patterns(&asked.paths)?,
+        attempts: asked.attempts.unwrap_or((whole.attempts / 2).max(1)),
+        ..whole.clone()
+    };
+    if !whole.includes(&part) {
+        let hint = format!(
+            "name a part of {}, and fewer than {} attempts",
+            join(&whole.paths),
+            whole.attempts
+        );
+        return Err(
+            usage("a delegation needs fewer paths and fewer attempts than the whole work")
+                .hint(hint),
+        );
+    }
+    let contract = ContractV1 {
+        phase: StepPhase::Work,
+        claim: Text::lossy(&format!("{worker} has landed a part of the work")),
+        method: ProofMethod::Landing,
+        place: whole.branch.repository.clone(),
+        target: whole.branch.reference.clone(),
+        expected: Text::lossy("done"),
+        verifiers: Vec::new(),
+        task_optional: Some(text("--work", &asked.work)?),
+        terms: StepTermsV1 {
+            work_optional: Some(Box::new(part)),
+            ..StepTermsV1::default()
+        },
+    };
+    blocking(state, BranchKind::Delegation, contract)
+}
+
+/// The branch in which a founder decides whether the next mission receives these notes.
+pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<BranchV1, Failure> {
+    let notes = Vec::from_iter(notes.iter().map(|it| it.trim()).filter(|it| !it.is_empty()));
+    if notes.is_empty() {
+        return Err(
+            usage("a carry-forward needs a note").hint("say what the next mission should know")
+        );
+    }
+    let repository = state
+        .work
+        .run
+        .as_ref()
+        .map(|it| &it.terms.branch.repository);
+    let place = repository.or(state.scope.places.first());
+    let contract = ContractV1 {
+        phase: StepPhase::Work,
+        claim: Text::lossy("the next mission may receive these notes"),
+        method: ProofMethod::Judgement,
+        place: place.ok_or_else(|| refused(Refusal::Incomplete))?.clone(),
+        target: Text::lossy("the notes"),
+        expected: Text::lossy("yes"),
+        verifiers: Vec::new(),
+        task_optional: Some(text("--note", &notes.join("; "))?),
+        terms: StepTermsV1::default(),
+    };
+    blocking(state, BranchKind::CarryForward, contract)
+}
+
+fn blocking(state: &Mission, kind: BranchKind, contract: ContractV1) -> Result<BranchV1, Failure> {
+    contract
+        .check(&state.scope.places)
+        .map_err(|it| usage(&it.to_string()))?;
+    // The journal would join an open branch with the same cause.
+    let cause = format!("{kind}-{}", state.last_branch + 1).replace('_', "-");
+    Ok(BranchV1 {
+        kind,
+        is_blocking: true,
+        cause: name("cause", &cause)?,
+        contract,
+        amount: 0,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::runs::tests::running;
+    use super::*;
+
+    #[test]
+    fn a_delegation_gives_a_fallback_fewer_paths_and_attempts() {
+        let state = running("paths = ['src']").state;
+        let part = |path: &str, to: Option<&str>, attempts| {
+            let asked = Delegation {
+                work: "the lexer".to_owned(),
+                paths: vec![path.to_owned()],
+                to: to.map(redlatch_kit::id),
+                attempts,
+            };
+            delegation(&state, &asked)
+                .ok()?
+                .contract
+                .terms
+                .work_optional
+        };
+        let plain = part("src/lexer/", None, None).expect("a part");
+        assert_eq!((join(&plain.workers).as_str(), plain.attempts), ("ada", 2));
+        for path in ["src", "docs", "src/../docs"] {
+            assert_eq!(part(path, None, None), None, "{path}");
+        }
+        assert_eq!(part("src/lexer", Some("zed"), None), None);
+        assert_eq!(part("src/lexer", None, Some(5)), None);
+    }
+
+    #[test]
+    fn a_carry_forward_has_its_notes_in_the_contract() {
+        let state = running("").state;
+        let branch = carry_forward(&state, &["a", " ", "b"].map(str::to_owned)).expect("notes");
+        assert_eq!(join(&branch.contract.task_optional), "a; b");
+        assert!(carry_forward(&state, &[" ".to_owned()]).is_err());
+    }
+}

@@ -1,0 +1,282 @@
+//! Runs, panels and their terms, in words for people.
+
+use redlatch_journal::mission::{Mission, PanelStage, PositionId};
+use redlatch_types::records::{
+    BranchKind, DebriefV1, GateFindingsV1, GateReceiptV1, MissionActV1, MissionChange,
+    MissionEventV1, OpenBranchV1, ReviewV1, RunActV1, RunChange, RunPhase, Stall, StepTermsV1,
+    Text,
+};
+use redlatch_types::{Canonical, Digest, SubjectId};
+
+use super::facts::act;
+use super::hints::join;
+use crate::answer::{Decimal, MissionRun};
+
+/// How many of the last findings people read.
+const FINDINGS_MAX: usize = 4;
+
+/// What a founder's no does in a stalled mission.
+pub const AFTER_NO: &str = "the mission keeps waiting, and later attempts receive your reason";
+/// What the end of a stalled mission does.
+pub const AFTER_CLOSE: &str =
+    "the mission ends without success and frees the slot; its landings stay";
+
+/// Every term of a step, by name.
+pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
+    let seconds = |it: u64| format!("{it} seconds");
+    let mut rows = Vec::new();
+    if let Some(work) = &terms.work_optional {
+        rows.extend([
+            ("worker", join(work.workers.first())),
+            ("fallback workers", join(work.workers.iter().skip(1))),
+            ("reviewers", join(&work.reviewers)),
+            ("checks", join(&work.checks)),
+            ("paths", join(&work.paths)),
+            ("attempts", work.attempts.to_string()),
+            ("cost of an attempt", work.cost.to_string()),
+            ("time limit", seconds(work.time_limit_seconds)),
+            ("capabilities", join(&work.capabilities)),
+            ("provider hosts", join(&work.hosts)),
+        ]);
+    }
+    if let Some(panel) = &terms.panel_optional {
+        rows.extend([
+            ("panel", join(&panel.members)),
+            ("chair", panel.chair.to_string()),
+            ("panel time limit", seconds(panel.time_limit_seconds)),
+            ("panel hosts", join(&panel.hosts)),
+        ]);
+    }
+    rows.extend(
+        terms
+            .deadline_seconds_optional
+            .map(|it| ("deadline", seconds(it))),
+    );
+    for (_, value) in rows.iter_mut().filter(|(_, it)| it.is_empty()) {
+        value.push_str("(none)");
+    }
+    rows
+}
+
+/// Why the journal has opened a branch. A founder's answer signs only the digest, so another cause does not count.
+pub(super) fn stall_of(branch: &OpenBranchV1) -> Option<Stall> {
+    let stall: Stall = branch.cause.as_str().parse().ok()?;
+    (branch.kind == BranchKind::Stalled && stall.digest() == branch.contract.digest)
+        .then_some(stall)
+}
+
+/// Why the journal calls a founder now.
+pub fn stall(state: &Mission) -> Option<Stall> {
+    stall_of(state.branches.get(&state.path.last()?.branch?)?)
+}
+
+/// What has happened, and what a founder's yes does.
+pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
+    let again = "the work goes on, with all its attempts and its whole time again";
+    match stall {
+        Stall::Attempts => ("the last attempt has failed", again),
+        Stall::Rejected => (
+            "a reviewer has answered REJECT, or a panel has not approved",
+            again,
+        ),
+        Stall::Budget => (
+            "the budget does not cover another attempt",
+            "the budget grows by the cost of all attempts, and the work goes on",
+        ),
+        Stall::Deadline => ("the deadline has passed", again),
+        Stall::Unanswered => (
+            "checks, review, panel or landing have not ended in time",
+            again,
+        ),
+        Stall::Terms => (
+            "a confirmed check is removed, or all confirmed workers or reviewers are",
+            "the work goes on if persons have restored them; otherwise you are called again",
+        ),
+        Stall::FailedStep => (
+            "a step after the work does not hold",
+            "a runner verifies the step again; no worker repairs it",
+        ),
+        Stall::Cleanup => (
+            "a worker has not reported that its checkout and processes are gone",
+            "you state that they are gone, and the mission can complete",
+        ),
+    }
+}
+
+/// Numbers of the events with the panel's decision and the last findings about the current or the stalled position.
+pub(super) fn finding_heads(state: &Mission, events: &[MissionEventV1]) -> Vec<u64> {
+    let stall = stall(state);
+    let position = state.path.iter().nth_back(stall.is_some().into());
+    let step = state.current_step().map(|it| PositionId::Step(it as u64));
+    let id = position.and_then(|it| it.branch.map(PositionId::Branch).or(step));
+    let mut heads = Vec::new();
+    if let Some(progress) = id.and_then(|it| state.work.progress.get(&it)) {
+        heads.extend(progress.plan);
+        heads.extend(progress.findings.iter().rev().take(FINDINGS_MAX).rev());
+    }
+    if stall == Some(Stall::FailedStep) {
+        let failed = events
+            .iter()
+            .rfind(|it| matches!(it.change, MissionChange::Failed(_)));
+        heads.extend(failed.map(|it| it.head));
+    }
+    heads
+}
+
+/// The last run of a live mission, or the panel that precedes the next one.
+pub(super) fn current(state: &Mission) -> Option<MissionRun> {
+    let panel = state.current_progress().and_then(|it| it.panel.as_ref());
+    if let Some(panel) = panel.filter(|_| state.current_work().is_some()) {
+        return Some(MissionRun {
+            phase: RunPhase::Judging.to_string(),
+            attempt: Decimal(state.path.last()?.attempt),
+            worker: None,
+            execution_id: panel.id.to_string(),
+            commit: None,
+        });
+    }
+    state.work.run.as_ref().map(|run| MissionRun {
+        phase: run.phase.to_string(),
+        attempt: Decimal(run.attempt),
+        worker: Some(run.worker.to_string()),
+        execution_id: run.id.to_string(),
+        commit: run.commit.as_ref().map(|it| hex::encode(&it.0)),
+    })
+}
+
+/// The last run of a mission that has ended. The end archives a run that has not landed.
+pub(super) fn last(events: &[MissionEventV1]) -> Option<MissionRun> {
+    let (mut phase, mut commit) = (RunPhase::Archived, None);
+    for event in events.iter().rev() {
+        match &event.change {
+            MissionChange::Landed(_) => phase = RunPhase::Landed,
+            MissionChange::Run(_, RunChange::Ended(..)) => phase = RunPhase::Archived,
+            MissionChange::Run(_, RunChange::Delivered(it)) => commit = Some(hex::encode(&it.0)),
+            MissionChange::Run(id, RunChange::Dispatched(it)) => {
+                return Some(MissionRun {
+                    phase: phase.to_string(),
+                    attempt: Decimal(it.attempt),
+                    worker: Some(it.worker.to_string()),
+                    execution_id: id.to_string(),
+                    commit,
+                });
+            }
+            _ => {}
+        }
+    }
+    None
+}
+
+/// The agents for which the open panel waits.
+pub(super) fn awaited_members(state: &Mission) -> Option<Vec<SubjectId>> {
+    let (terms, panel) = (
+        state.awaited_panel()?,
+        state.current_progress()?.panel.as_ref()?,
+    );
+    let is_awaited = |it: &&SubjectId| match panel.stage {
+        PanelStage::Sealing => **it != terms.chair && !panel.seals.contains_key(*it),
+        PanelStage::Revealing => panel.seals.contains_key(*it) && !panel.answers.contains_key(*it),
+        PanelStage::Choosing => **it == terms.chair,
+    };
+    Some(
+        terms
+            .members
+            .iter()
+            .chain([&terms.chair])
+            .filter(is_awaited)
+            .cloned()
+            .collect(),
+    )
+}
+
+/// What an event of a run or panel says. `None` for all other events.
+pub(crate) fn note(event: &MissionEventV1) -> Option<String> {
+    match &event.change {
+        MissionChange::Run(_, change) => Some(words(change, run_act(event).as_ref())),
+        _ => None,
+    }
+}
+
+/// Digest of the stored log that an event of a run names.
+pub(super) fn log(event: &MissionEventV1) -> Option<Digest> {
+    match (&event.change, run_act(event)) {
+        (_, Some(RunActV1::Deliver(_, it) | RunActV1::Fail(_, it))) => it.log_optional,
+        (MissionChange::Run(_, change), _) => Some(failed_check(change)?.1.log_digest),
+        _ => None,
+    }
+}
+
+fn run_act(event: &MissionEventV1) -> Option<RunActV1> {
+    match act(event)? {
+        MissionActV1::Run(_, act) => Some(*act),
+        _ => None,
+    }
+}
+
+/// The command and the findings of the check that has ended a run.
+fn failed_check(change: &RunChange) -> Option<(Text, GateFindingsV1)> {
+    let RunChange::Ended(_, Some(signed)) = change else {
+        return None;
+    };
+    let receipt = GateReceiptV1::from_canonical(&signed.body.0).ok()?;
+    Some((receipt.command, receipt.verdict_and_findings))
+}
+
+fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
+    let fact = match change {
+        RunChange::Dispatched(it) => format!(
+            "attempt {} goes to {}, and reserves {}",
+            it.attempt, it.worker, it.cost
+        ),
+        RunChange::Started(packet) => format!("base {}", hex::encode(&packet.base.0)),
+        RunChange::Delivered(commit) => format!("commit {}", hex::encode(&commit.0)),
+        RunChange::Checked(_) => "all checks have passed".to_owned(),
+        RunChange::Ended(end, _) => end.to_string(),
+        _ => String::new(),
+    };
+    let report = match act {
+        Some(RunActV1::Deliver(_, it) | RunActV1::Fail(_, it)) => debrief(it),
+        Some(RunActV1::Review(.., it) | RunActV1::Reveal(it, _)) => answer(it, "finding"),
+        Some(RunActV1::Choose(it)) => answer(it, "reason"),
+        Some(RunActV1::TakeOver(silent)) => format!("{silent} has missed its heartbeats"),
+        _ => failed_check(change).map_or_else(String::new, |(command, it)| {
+            format!("`{command}`{}", labelled("finding", &it.findings))
+        }),
+    };
+    let report = report.trim_start_matches("; ");
+    let colon = if fact.is_empty() || report.is_empty() {
+        ""
+    } else {
+        ": "
+    };
+    format!("{fact}{colon}{report}")
+}
+
+fn debrief(it: &DebriefV1) -> String {
+    let lists = [
+        ("deviation", &it.deviations),
+        ("note", &it.notes),
+        ("for later", &it.carry_forward),
+    ];
+    let lists = lists.map(|(label, texts)| labelled(label, texts)).concat();
+    let log = it
+        .log_optional
+        .map(|it| format!("; redlatch check log {it}"));
+    format!("{}{lists}{}", it.outcome, log.unwrap_or_default())
+}
+
+fn answer(it: &ReviewV1, label: &str) -> String {
+    format!(
+        "{}: {}{}",
+        it.verdict,
+        it.summary,
+        labelled(label, &it.findings)
+    )
+}
+
+fn labelled(label: &str, texts: &[Text]) -> String {
+    texts.iter().map(|it| format!("; {label}: {it}")).collect()
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,254 @@
+//! Follows a mission: its events, and the output of the programs that work for it. Nothing here is proven.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use redlatch_journal::mission::Mission;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world;
+use redlatch_proto::v1;
+use redlatch_types::MissionNumber;
+use redlatch_types::records::MissionChange;
+
+use super::facts::{fetch_events_after, fetch_live, fetch_state};
+use super::{hints, show};
+use crate::answer::{MissionUpdate, RunLog};
+use crate::authenticator::command_for_person;
+use crate::client::Client;
+use crate::failure::Failure;
+
+/// Pause between two questions to the nodes.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// How long the leader may take to send the logs. Views go on without them.
+const LOG_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The updates of one mission, from its first event on.
+pub struct Watch {
+    client: Client,
+    mission: MissionNumber,
+    /// Number of the last fetched event.
+    head: u64,
+    /// By author and execution id.
+    logs: BTreeMap<(String, Vec<u8>), LogCursor>,
+    pending: VecDeque<MissionUpdate>,
+    is_over: bool,
+}
+
+/// How far one log is read, in bytes.
+#[derive(Default)]
+struct LogCursor {
+    shown: u64,
+    received: u64,
+}
+
+impl Client {
+    /// Begins to follow a mission: the given one, or else the one that works now.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no such mission, or if no node answers.
+    pub async fn watch_mission(&self, mission: Option<MissionNumber>) -> Result<Watch, Failure> {
+        let client = self.for_call().await?;
+        let mission = show::given_or_current(&client, mission).await?;
+        let last = fetch_live(&client, Some(mission)).await?.last;
+        if !(1..=last).contains(&mission.0) {
+            return Err(hints::not_live(mission, MissionNumber(last)));
+        }
+        Ok(Watch {
+            client,
+            mission,
+            head: 0,
+            logs: BTreeMap::new(),
+            pending: VecDeque::new(),
+            is_over: false,
+        })
+    }
+
+    /// The last lines that worker and reviewers have printed in the open mission's last run. Empty if no leader answers.
+    pub async fn run_logs(&self, lines_max: usize) -> Vec<RunLog> {
+        let tail = |(by, log): (String, v1::LiveLog)| {
+            let text = String::from_utf8_lossy(&log.end);
+            let skipped = text.lines().count().saturating_sub(lines_max);
+            RunLog {
+                by,
+                execution_id: hex::encode(&log.id),
+                text: text.split_inclusive('\n').skip(skipped).collect(),
+            }
+        };
+        match self.for_call().await {
+            Ok(client) => live_logs(&client).await.into_iter().map(tail).collect(),
+            Err(_) => Vec::new(),
+        }
+    }
+}
+
+async fn live_logs(client: &Client) -> Vec<(String, v1::LiveLog)> {
+    let members = client
+        .nodes
+        .crew(LOG_TIMEOUT)
+        .await
+        .unwrap_or_default()
+        .members;
+    let logs = members
+        .into_iter()
+        .filter_map(|it| Some((it.name, it.announcement?.log?)));
+    logs.filter(|(_, it)| !it.end.is_empty()).collect()
+}
+
+impl Watch {
+    /// Waits for the next update, also through an outage. The last one has an outcome, or a command for a person.
+    ///
+    /// # Errors
+    /// [`Failure`] for an error that a retry cannot fix.
+    pub async fn next(&mut self) -> Result<Option<MissionUpdate>, Failure> {
+        while self.pending.is_empty() && !self.is_over {
+            if self.head > 0 {
+                world::sleep(POLL_INTERVAL).await;
+            }
+            match self.poll().await {
+                Err(failure)
+                    if matches!(
+                        failure.code,
+                        ExitCode::Unavailable | ExitCode::Indeterminate
+                    ) =>
+                {
+                    world::sleep(POLL_INTERVAL).await
+                }
+                other => other?,
+            }
+        }
+        Ok(self.pending.pop_front())
+    }
+
+    async fn poll(&mut self) -> Result<(), Failure> {
+        let client = &self.client.for_call().await?;
+        client.restart_deadline();
+        let live = fetch_state(client, self.mission).await?;
+        if live.as_ref().is_none_or(|(it, _)| it.head > self.head) {
+            let rules = client.in_force().await?;
+            for event in fetch_events_after(client, self.mission, self.head).await? {
+                self.head = event.head;
+                self.push(|it| it.event = Some(show::event(&event, &rules)));
+                if let MissionChange::Closed(packet) = &event.change {
+                    self.push(|it| it.outcome = Some(packet.disposition.to_string()));
+                    return Ok(());
+                }
+            }
+        }
+        // An older state could name a question that a person has answered.
+        let Some((summary, state)) = live.filter(|(it, _)| it.head == self.head) else {
+            return Ok(());
+        };
+        if let Some(run) = &state.work.run {
+            for (by, log) in live_logs(client)
+                .await
+                .into_iter()
+                .filter(|(_, it)| it.id == run.id.0)
+            {
+                let cursor = self.logs.entry((by.clone(), log.id.clone())).or_default();
+                let (text, execution_id) = (cursor.advance(&log), run.id.to_string());
+                if !text.is_empty() {
+                    self.push(|it| {
+                        it.log = Some(RunLog {
+                            by,
+                            execution_id,
+                            text,
+                        })
+                    });
+                }
+            }
+        }
+        if let Some(command) = decision(client, &summary, &state).await? {
+            self.push(|it| it.command = Some(command_for_person(client.genesis.kind, command)));
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, fill: impl FnOnce(&mut MissionUpdate)) {
+        let mut update = MissionUpdate {
+            mission: self.mission.id().to_string(),
+            ..MissionUpdate::default()
+        };
+        fill(&mut update);
+        self.is_over = update.outcome.is_some() || update.command.is_some();
+        self.pending.push_back(update);
+    }
+}
+
+/// The command of a person, if the mission cannot go on without one.
+async fn decision(
+    client: &Client,
+    summary: &v1::LiveMission,
+    state: &Mission,
+) -> Result<Option<String>, Failure> {
+    let id = MissionNumber(summary.mission).id();
+    let landing = state.path.last().and_then(|it| it.landing);
+    Ok(
+        match (summary.next.as_str(), summary.stopped_by.as_str(), landing) {
+            ("confirm", ..) => Some(format!("redlatch mission confirm {id}")),
+            ("judge", ..) => Some(format!("redlatch mission answer {id}")),
+            (_, "red_latched" | "frozen", _) => Some("redlatch red show".to_owned()),
+            (.., Some(intent)) => {
+                let live = client.intents().await?.answer.intents;
+                let waits = live
+                    .iter()
+                    .any(|it| it.intent == intent.to_string() && it.waits_for_persons());
+                waits.then(|| format!("redlatch approve {intent}"))
+            }
+            _ => None,
+        },
+    )
+}
+
+impl LogCursor {
+    /// What is new in a log. An unfinished line waits until the log stops growing.
+    fn advance(&mut self, log: &v1::LiveLog) -> String {
+        let total = log.offset.saturating_add(log.end.len() as u64);
+        // A reviewer can start again for the same run.
+        if total < self.received {
+            *self = LogCursor::default();
+        }
+        let start = self.shown.max(log.offset);
+        let fresh = usize::try_from(start - log.offset)
+            .ok()
+            .and_then(|it| log.end.get(it..))
+            .unwrap_or_default();
+        let length = match total == self.received {
+            true => fresh.len(),
+            false => fresh
+                .iter()
+                .rposition(|it| *it == b'\n')
+                .map_or(0, |it| it + 1),
+        };
+        let gap = match start - self.shown {
+            0 => String::new(),
+            bytes => format!("[{bytes} bytes are not shown]\n"),
+        };
+        (self.shown, self.received) = (start.saturating_add(length as u64), total);
+        gap + &String::from_utf8_lossy(&fresh[..length])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shows_each_line_of_a_log_once_and_names_a_gap() {
+        let mut cursor = LogCursor::default();
+        for (offset, end, expected) in [
+            (0, "a\nb", "a\n"),
+            (1, "\nbc\nd", "bc\n"),
+            (1, "\nbc\nd", "d"),
+            (1, "\nbc\nd", ""),
+            (9, "e\n", "[3 bytes are not shown]\ne\n"),
+            (0, "again\n", "again\n"),
+        ] {
+            let log = v1::LiveLog {
+                id: Vec::new(),
+                offset,
+                end: end.into(),
+            };
+            assert_eq!(cursor.advance(&log), expected);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The last run of a mission, and the live output of its programs.
+
+use maud::{Markup, html};
+use redlatch_client::answer::{MissionRun, RunLog};
+use redlatch_types::MissionNumber;
+
+use crate::ConsoleContext;
+use crate::html::{listing, plain, short_id};
+use crate::pages::actions::state;
+
+/// How many lines of each live log are shown. The timeline has the stored logs.
+const LOG_LINES_MAX: usize = 30;
+
+/// The element exists without a run too, so that an update can replace it.
+pub(super) fn summary(run: Option<&MissionRun>) -> Markup {
+    html! {
+        section #run hidden[run.is_none()] {
+            @if let Some(run) = run {
+                h2 { "Run" }
+                p.byline {
+                    (state(&run.phase)) " Attempt " (run.attempt)
+                    @if let Some(worker) = &run.worker { " by " strong { (plain(worker)) } }
+                    " · execution " (short_id(&run.execution_id))
+                    @if let Some(commit) = &run.commit { " · commit " (short_id(commit)) }
+                }
+            }
+        }
+    }
+}
+
+/// The end of each program's output, while the mission waits for a run.
+pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -> Markup {
+    let is_running = context
+        .live()
+        .missions
+        .iter()
+        .flatten()
+        .any(|it| it.summary.mission == number.0 && it.summary.next == "run");
+    match is_running.then(|| context.common.client("approver")) {
+        Some(Ok(client)) => logs(&client.run_logs(LOG_LINES_MAX).await),
+        _ => logs(&[]),
+    }
+}
+
+fn logs(logs: &[RunLog]) -> Markup {
+    html! { div #run-log { @for log in logs { (listing(&log.by, &log.text)) } } }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_without_a_run_has_the_elements_that_updates_fill_with_text() {
+        assert!(summary(None).0.contains(r#"id="run""#));
+        assert_eq!(logs(&[]).0, r#"<div id="run-log"></div>"#);
+        let log = RunLog {
+            by: "zed".to_owned(),
+            execution_id: String::new(),
+            text: "<script>".to_owned(),
+        };
+        assert!(logs(&[log]).0.contains("&lt;script&gt;"));
+    }
+}
