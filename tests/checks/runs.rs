@@ -208,6 +208,9 @@ fn work_lands_once_although_every_party_dies_in_every_phase() {
     let shown = crew.wait_for("m1", "/state", "complete");
     assert_eq!(events(&shown, "run_ended", "note"), ["lost"]);
     assert_eq!(events(&shown, "run_cleaned", "by"), ["first", "first"]);
+    // A recovered journal can ask for the same reports again.
+    let inbox = std::fs::read_dir(crew.organism.path("first/inbox"));
+    assert_eq!(inbox.expect("a folder").count(), 2);
     for once in ["run_delivered", "run_approved", "landed"] {
         assert_eq!(events(&shown, once, "by").len(), 1, "{once}");
     }

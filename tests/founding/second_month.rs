@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::*;
 
 /// The hosts that join.
-pub(super) const HOSTS: [&str; 3] = ["n4", "v5", "build"];
+pub(super) const HOSTS: [&str; 5] = ["n4", "v5", "build", "coder", "critic"];
 const FILES: &str = "--dataset drills.txt --rollback-plan back.txt";
 const WEB: &str = "/srv/git/web.git";
 const WEB_GATE: &str = "/etc/redlatch/gate-web";
@@ -58,6 +58,7 @@ impl Story {
         self.require_check(page, &robin);
         self.assert_typed("docs/operate/second-month.md");
         self.guard_a_call(page, &robin);
+        self.run_a_mission(page, &robin);
         self.recover(page);
         land_checked(&robin, "recovered");
     }
@@ -302,6 +303,48 @@ impl Story {
         );
         land_checked(robin, "checked");
         self.machines["build"].done("redlatch doctor");
+    }
+
+    /// A worker and a reviewer join as in docs/operate/runner.md. Anna confirms their mission, and decides its landing.
+    fn run_a_mission(&mut self, page: &Page<'_>, robin: &Machine) {
+        let reviewer = r#"--reviewer 'echo "{\"verdict\": \"APPROVE\", \"summary\": \"fine\"}"'"#;
+        for (name, role) in [
+            ("coder", "--worker 'echo new >feature'"),
+            ("critic", reviewer),
+        ] {
+            let file = self.machines[name].settings().join(format!("{name}.enrol"));
+            let seen = self.enrol_newcomer(name, &format!("redlatch enrol agent {name}"), &file);
+            let fingerprint = self.admit(page, (name, name), "--repository demo", &seen);
+            let install = format!(
+                "redlatch install {name}.admission --repository demo=ssh://git.example.com{BARE} {role}"
+            );
+            self.answers(name, &install, &fingerprint);
+            self.start_host("runner", name);
+        }
+        let brief = "goal = 'a feature'\n[[steps]]\nplace = 'demo'\nland = 'main'\nwork = 'Add it'\n\
+                     [[steps]]\nphase = 'acceptance'\nplace = 'demo'\ncommand = 'ls feature'\n";
+        robin.done(&format!("echo \"{brief}\" >brief.toml"));
+        eventually("both services ask for work", STEP_TIMEOUT, || {
+            let answer = robin.run("redlatch mission new brief.toml");
+            eprintln!("{}", answer.err);
+            (answer.code == Some(0)).then_some(())
+        });
+        page.open(&format!("{CONSOLE}/missions/m1"));
+        page.wait_for_text("main", "critic");
+        page.click("[data-answer=confirm]");
+        page.wait_for_text("#outcome", "confirmed: recorded as event");
+        robin
+            .run("timeout 300 redlatch mission watch m1")
+            .assert_exit(3, &[]);
+        self.anna_approves_if(page, "coder");
+        eventually("the mission completes", STEP_TIMEOUT, || {
+            (self.ask("mission show m1")["state"] == "complete").then_some(())
+        });
+        robin.done("cd work && git pull -q origin main && ls feature");
+        for name in ["coder", "critic"] {
+            self.machines[name].done("redlatch doctor");
+            self.running.remove(name);
+        }
     }
 
     /// The steps of docs/guides/calls.md. Anna reads the definition in the console.

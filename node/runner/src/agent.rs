@@ -5,7 +5,8 @@
 //! - `prompt` is what a program reads, and `reply` what it writes.
 //! - `provider` starts the program.
 //!
-//! Only the inbox must survive a restart. It has a file for each acknowledged run and for each sealed answer.
+//! Only the inbox must survive a restart. It has a file for each acknowledged run and for each sealed answer. The
+//! file of a run is empty and stays, because a recovered journal can ask about that run again.
 
 mod execute;
 mod judge;
@@ -62,13 +63,6 @@ impl Agent {
         self.inbox.join(assignment.id.to_string())
     }
 
-    /// Sends the last report about a run or panel, and removes its file from the inbox.
-    async fn finish(&self, assignment: &Assignment, act: RunActV1) -> Result<(), Failure> {
-        assignment.report(act).await?;
-        let entry = self.entry(assignment);
-        Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
-    }
-
     async fn serve(&self, duty: v1::Duty) -> Result<(), Failure> {
         let (Ok(kind), Ok(id)) = (
             duty.kind.parse::<DutyKind>(),
@@ -100,7 +94,13 @@ impl Agent {
                 assignment.report(RunActV1::TakeOver(assignment.facts.state.agent.clone())),
             ),
         };
-        served.await
+        let is_in_panel = matches!(kind, DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose);
+        served.await.inspect_err(|failure| {
+            if !is_in_panel {
+                self.provider
+                    .show(id, &format!("redlatch: {kind}: {}\n", failure.text));
+            }
+        })
     }
 }
 

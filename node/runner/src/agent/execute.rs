@@ -159,7 +159,7 @@ impl Agent {
                 left.display()
             )));
         }
-        self.finish(assignment, RunActV1::Clean).await
+        assignment.report(RunActV1::Clean).await
     }
 }
 

@@ -3,7 +3,7 @@
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
 use redlatch_client::{ExitCode, Failure, escape};
-use redlatch_link::file::{self, Access};
+use redlatch_link::file::{self, Access, FileError};
 use redlatch_types::records::{LongText, ReviewV1, ReviewVerdict, RunActV1, RunChange};
 use redlatch_types::{Canonical, Digest};
 
@@ -95,8 +95,9 @@ impl Agent {
             .proven_change(|it| (*it == RunChange::SealsClosed).then_some(()))
             .await?;
         let (answer, salt) = self.sealed(assignment)?;
-        self.finish(assignment, RunActV1::Reveal(answer, salt))
-            .await
+        assignment.report(RunActV1::Reveal(answer, salt)).await?;
+        let entry = self.entry(assignment);
+        Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
     }
 
     pub(super) async fn choose(&self, assignment: &Assignment) -> Result<(), Failure> {

@@ -237,6 +237,21 @@ impl Provider {
         }
     }
 
+    /// The log that `mission watch` shows. It goes on through all tries of one review.
+    fn live_log(&self, id: Digest) -> Arc<LiveLog> {
+        let log = &mut self.state().log;
+        log.take_if(|(it, _)| *it != id);
+        Arc::clone(&log.get_or_insert_with(|| (id, Arc::default())).1)
+    }
+
+    /// Adds a line to that log, unless it only repeats the last one.
+    pub(super) fn show(&self, id: Digest, line: &str) {
+        let log = self.live_log(id);
+        if !log.end().1.ends_with(line.as_bytes()) {
+            log.add(line.as_bytes());
+        }
+    }
+
     /// Refuses to show code to a host that persons have not confirmed.
     pub(super) fn check_hosts(&self, confirmed: &[Name]) -> Result<(), Failure> {
         let other = self
@@ -420,28 +435,6 @@ impl Provider {
                 .hint("repair the provider, and restart this service"));
         }
         self.state().asked = Some((id, earlier + 1));
-        let verdict = self.ask_once(id, tree, prompt, seconds).await;
-        if let (Err(failure), Role::Reviewer) = (&verdict, prompt.role) {
-            self.live_log(id)
-                .add(format!("redlatch: no verdict: {}\n", failure.text).as_bytes());
-        }
-        verdict
-    }
-
-    /// The log that `mission watch` shows. It goes on through all tries of one review.
-    fn live_log(&self, id: Digest) -> Arc<LiveLog> {
-        let log = &mut self.state().log;
-        log.take_if(|(it, _)| *it != id);
-        Arc::clone(&log.get_or_insert_with(|| (id, Arc::default())).1)
-    }
-
-    async fn ask_once(
-        &self,
-        id: Digest,
-        tree: &Path,
-        prompt: &Prompt<'_>,
-        seconds: u64,
-    ) -> Result<ReviewV1, Failure> {
         if let Some(model) = &self.setup.model {
             let answer = model.ask(&prompt.instructions(), &prompt.data()).await;
             return reply::review(&answer.map_err(failure)?, b"");
