@@ -41,9 +41,9 @@ pub(crate) struct Ratify {
     /// A check for landings that touch the block, such as "audit=make audit"; may be repeated.
     #[arg(long = "check", value_name = "NAME=COMMAND", required = true, value_parser = named_command)]
     checks: Vec<(Name, String)>,
-    /// The branch whose receipts are listed. The checks apply to all branches.
-    #[arg(long, value_name = "NAME", default_value = "main")]
-    branch: String,
+    /// The branch whose receipts are listed. The checks apply to all branches. Default: the default branch.
+    #[arg(long, value_name = "NAME")]
+    branch: Option<String>,
     /// How long each command may run.
     #[arg(long, value_name = "SECONDS", default_value_t = CHECK_SECONDS)]
     time_limit: u64,
@@ -70,6 +70,14 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
         }
         BlockCommand::Archive(it) => (it.proposal, Change::ArchiveBlock(it.repository, it.name)),
         BlockCommand::Ratify(it) => {
+            let branch = match it.branch {
+                Some(named) => named,
+                None => {
+                    let client = common.client("operator")?.for_call().await?;
+                    let repository = it.block.repository.as_ref().map(Name::as_str);
+                    client.default_branch(&client.in_force().await?, repository)
+                }
+            };
             let checks = it.checks.iter().map(|(name, command)| Check {
                 name: name.to_string(),
                 command: command.clone(),
@@ -82,7 +90,7 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
                 checks: checks.collect(),
                 repository: it.block.repository,
                 name: it.block.name,
-                branch: it.branch,
+                branch,
                 paths: it.paths,
             };
             (it.block.proposal, Change::RatifyBlock(block))
@@ -100,6 +108,7 @@ fn table(answer: &Blocks) -> String {
         vec![
             it.repository.clone(),
             it.name.clone(),
+            it.branch.trim_start_matches("refs/heads/").to_owned(),
             it.paths.join(" "),
             it.boundary_version.to_string(),
             it.contract_version.to_string(),
@@ -111,6 +120,7 @@ fn table(answer: &Blocks) -> String {
         &[
             "REPOSITORY",
             "BLOCK",
+            "BRANCH",
             "PATHS",
             "BOUNDARY",
             "CONTRACT",

@@ -47,7 +47,7 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
         let log = log.map_err(|it| {
             it.hint("only a runner service stores its logs, and only in the gated repository")
         })?;
-        return Ok(listing("the check", &String::from_utf8_lossy(&log)).into_response());
+        return Ok(listing("the program", &String::from_utf8_lossy(&log)).into_response());
     }
     let range = Range::of_query(query)?;
     let comparison = range.open(context).await?;
@@ -74,7 +74,7 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
     })
 }
 
-/// A fold that loads a runner's log when it is opened.
+/// A fold that loads the log of a check or a run when it is opened.
 pub(crate) fn log(repository: &Name, commit: &str, digest: &Digest, summary: Markup) -> Markup {
     let format = if commit.len() == ObjectFormat::Sha256.digits() {
         "sha256"

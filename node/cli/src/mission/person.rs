@@ -125,7 +125,7 @@ async fn decide(
     let (word, _) = question::words(&decision);
     let confirm = |prompt: &Prompt<'_>| {
         let (reading, columns) = (&prompt.reading, screen::columns(io::stderr()));
-        let framed = screen::frame(prompt.agent.as_str(), &reading.free_texts(), columns);
+        let framed = screen::frame(&reading.authors, &reading.free_texts(), columns);
         note((output::lines(&reading.facts) + &framed).trim_end());
         let question = format!("type `{word}` to {word} as {}", prompt.person);
         Ok(yes || screen::is_confirmed(&question, word)?)

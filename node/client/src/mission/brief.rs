@@ -8,6 +8,7 @@
 //! command = "make test"
 //! ```
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use redlatch_link::config::{self, ConfigError, Sources};
@@ -28,8 +29,6 @@ use crate::git::full_ref;
 
 /// How long a readiness record holds, if the file does not say it.
 const READY_DAYS: u64 = 7;
-/// Where work lands, if its step does not say it.
-const WORK_BRANCH: &str = "main";
 /// Maximum size of the file, with its comments.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Milliseconds of a day.
@@ -112,13 +111,9 @@ pub struct ContractOptions {
 impl From<&StepFile> for ContractOptions {
     fn from(step: &StepFile) -> ContractOptions {
         let step = step.clone();
-        let is_only_work = step.work.is_some()
-            && [&step.command, &step.read, &step.judge]
-                .iter()
-                .all(|it| it.is_none());
         ContractOptions {
             command: step.command,
-            land: step.land.or(is_only_work.then(|| WORK_BRANCH.to_owned())),
+            land: step.land,
             read: step.read,
             judge: step.judge,
             claim: step.claim,
@@ -154,6 +149,25 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
 }
 
 impl BriefFile {
+    /// Fills in `land` for each step with work and no method. `default_branch` is called once for each place.
+    pub(super) fn with_branches(
+        &self,
+        default_branch: impl Fn(Option<&str>) -> String,
+    ) -> BriefFile {
+        let (mut file, mut branches) = (self.clone(), BTreeMap::new());
+        for step in &mut file.steps {
+            let methods = [&step.command, &step.land, &step.read, &step.judge];
+            if step.work.is_some() && methods.iter().all(|it| it.is_none()) {
+                let place = step.place.as_deref().map(str::trim);
+                let branch = branches
+                    .entry(place)
+                    .or_insert_with(|| default_branch(place));
+                step.land = Some(branch.clone());
+            }
+        }
+        file
+    }
+
     /// Whether a step has work, a panel or a deadline.
     pub(super) fn has_terms(&self) -> bool {
         self.steps
@@ -519,7 +533,9 @@ pub(super) mod tests {
             subjects: &subjects,
             places: subjects[0].scopes.clone(),
         };
-        read(&path)?.brief(&caller, defaults)
+        read(&path)?
+            .with_branches(|_| "main".to_owned())
+            .brief(&caller, defaults)
     }
 
     const SHORT: &str = "goal = 'a parser'\n[[steps]]\ncommand = 'make test'\n";
@@ -533,6 +549,20 @@ pub(super) mod tests {
         assert_eq!(brief.steps[0].verifiers[0].as_str(), "runner");
         let windows = format!("\u{feff}{}", SHORT.replace('\n', "\r\n"));
         assert_eq!(brief_of(&windows).expect("complete"), brief);
+    }
+
+    #[test]
+    fn work_lands_on_the_default_branch_unless_it_names_one() {
+        for (land, expected) in [(None, "master"), (Some("topic"), "topic")] {
+            let mut file = BriefFile::default();
+            file.steps.push(StepFile {
+                work: Some("repair it".to_owned()),
+                land: land.map(str::to_owned),
+                ..StepFile::default()
+            });
+            let file = file.with_branches(|_| "master".to_owned());
+            assert_eq!(file.steps[0].land.as_deref(), Some(expected));
+        }
     }
 
     #[test]

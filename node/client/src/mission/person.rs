@@ -30,7 +30,7 @@ pub struct Answer {
 pub struct Prompt<'a> {
     /// Facts from the journal, and texts by the agent.
     pub reading: Reading,
-    /// The agent that wrote the texts.
+    /// The mission's present agent.
     pub agent: &'a SubjectId,
     /// The person who signs.
     pub person: &'a SubjectId,

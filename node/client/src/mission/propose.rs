@@ -95,6 +95,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
         None => {
             check_readiness(&readiness, brief.budget)?;
             check_parties(&brief, &rules, client.reporter())?;
+            warn_about_costs(&brief, client.reporter());
             draft(&attempt, &brief).await?
         }
     };
@@ -152,6 +153,8 @@ async fn completed(
         return Err(because(Refusal::FeatureLevel, &cause)
             .hint("redlatch upgrade check shows the next step"));
     }
+    let own = caller.places.first().map(Name::as_str);
+    let file = file.with_branches(|place| client.default_branch(rules, place.or(own)));
     let mission = match (attempt.first.clone(), renew) {
         (Some(first), _) => accepted(first)?.0,
         (None, Some(mission)) => fetch_live_state(client, mission).await.map(|_| mission)?,
@@ -164,6 +167,14 @@ async fn completed(
     };
     let proposed = fetch_brief(client, mission).await?;
     file.brief(&caller, Defaults::Proposed(&proposed.steps))
+}
+
+/// Warns if a step would stall before its first attempt.
+fn warn_about_costs(brief: &BriefV1, reporter: &Reporter) {
+    let mut works = brief.steps.iter().flat_map(|it| &it.terms.work_optional);
+    if works.any(|it| it.cost > brief.budget) {
+        reporter.notice("warning: one attempt costs more than the budget, so the mission will wait for a founder");
+    }
 }
 
 /// What comes after a readiness record.

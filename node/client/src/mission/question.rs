@@ -25,12 +25,19 @@ pub struct Reading {
     pub facts: Vec<(&'static str, String)>,
     /// Names and texts that the agent wrote.
     pub texts: Vec<(String, String)>,
+    /// The agent of the brief, and the present agent if the work has been handed over.
+    pub authors: String,
 }
 
 impl Reading {
     /// Begins with the mission, its last event and its goal.
     pub fn new(mission: &MissionFacts) -> Reading {
+        let (first, present) = (&mission.brief.agent, &mission.state.agent);
         Reading {
+            authors: match first == present {
+                true => first.to_string(),
+                false => format!("{first} or {present}"),
+            },
             facts: vec![
                 ("mission", mission.number.id().to_string()),
                 ("last event", mission.state.head.to_string()),

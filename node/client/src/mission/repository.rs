@@ -1,9 +1,10 @@
-//! Reads a ref for a runner.
+//! Reads a ref for a runner, and the default branch for a proposal.
 //!
 //! A clone or another repository lacks refs that the contract's repository has. So a missing ref counts only in a
 //! repository that the runner's configuration names, or whose gate names the contract's place.
 
 use std::path::Path;
+use std::time::Duration;
 
 use redlatch_gate::config::GateConfig;
 use redlatch_link::exit::ExitCode;
@@ -12,8 +13,43 @@ use redlatch_types::records::ContractV1;
 
 use super::target::{ABSENT, Seen, Sources};
 use crate::attest::source;
+use crate::client::Client;
+use crate::clone;
 use crate::failure::Failure;
 use crate::git::Git;
+use crate::in_force::InForce;
+
+/// The default branch of a repository that cannot be read.
+const ASSUMED_BRANCH: &str = "main";
+/// How long a proposal waits for the name of the default branch.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Client {
+    /// The default branch of this repository, or of the only one. If git cannot tell, warns and returns `main`.
+    pub fn default_branch(&self, rules: &InForce, repository: Option<&str>) -> String {
+        let name = rules.named_repository(repository.unwrap_or_default());
+        let found = name.ok().and_then(|name| {
+            let added = rules
+                .repositories
+                .iter()
+                .find(|it| it.name.as_str() == name);
+            let configured = self.config().address_of(&name);
+            default_branch_at(configured.or(added.map(|it| it.url.as_str()))?)
+        });
+        found.unwrap_or_else(|| {
+            self.reporter().notice(
+                "warning: cannot read the repository's default branch, so this proposal uses main",
+            );
+            ASSUMED_BRANCH.to_owned()
+        })
+    }
+}
+
+fn default_branch_at(address: &str) -> Option<String> {
+    let git = Git::in_folder(Path::new(".")).within(LOOKUP_TIMEOUT);
+    let (name, _) = clone::branch(&git, address, |_| false).ok()?;
+    Some(name)
+}
 
 /// Reads the object id to which the contract's ref points, as text.
 ///
@@ -109,6 +145,24 @@ fn without_login(address: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reads_the_default_branch_from_the_repository() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let address = folder.path().display().to_string();
+        assert_eq!(default_branch_at(&address), None);
+        let git = Git::in_folder(folder.path());
+        for command in [
+            "init -b trunk",
+            "-c user.name=a -c user.email=a@example.org commit --no-gpg-sign --allow-empty -m first",
+        ] {
+            git.run(&Vec::from_iter(command.split(' '))).expect(command);
+        }
+        assert_eq!(
+            default_branch_at(&address).as_deref(),
+            Some("refs/heads/trunk")
+        );
+    }
 
     #[test]
     fn the_record_has_no_password() {

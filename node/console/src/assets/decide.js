@@ -29,7 +29,7 @@
   async function sign(button) {
     const click = {
       answer: button.dataset.answer,
-      reason: needsReason(button) ? reason.value : "",
+      reason: needsReason(button) || reason?.id === "guidance" ? reason.value : "",
       summary: section.dataset.summary,
     };
     const options = await postJson(`${location.pathname}/question`, click);

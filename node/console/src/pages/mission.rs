@@ -101,7 +101,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
             section #terms {
                 h2 { "What an answer signs" }
                 dl { @for (name, value) in &reading.facts { (fact(name, value)) } }
-                (free_text(&report.agent, &reading.free_texts()))
+                (free_text(&reading.authors, &reading.free_texts()))
             }
         }
     };
@@ -117,7 +117,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
         }
         @if let (Some(facts), Some(next), Some(reading)) = (&facts, &next, &reading) {
             @let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
-            (bar::bar(&reading.to_text(), prospect(next, branch.map_or(0, |it| it.amount), runs::stall(&facts.state)), buttons(&next.next, branch.is_some_and(|it| it.is_blocking))))
+            (bar::bar(&reading.to_text(), prospect(next, branch.map_or(0, |it| it.amount), runs::stall(&facts.state)), buttons(&next.next, branch.is_some_and(|it| it.is_blocking), runs::stall(&facts.state).is_some())))
         }
         (run::summary(report.run.as_ref())) (logs)
         (timeline::steps(&timeline))
@@ -240,9 +240,10 @@ fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>) -> Markup {
 }
 
 /// The buttons for the answers that are possible now.
-fn buttons(next: &str, is_blocked: bool) -> Markup {
+fn buttons(next: &str, is_blocked: bool, is_stalled: bool) -> Markup {
     let (yes, no): (Option<Button>, _) = match next {
         "confirm" => (Some(("confirm", "Confirm the scope")), Some("No")),
+        "judge" if is_stalled => (Some(("approve", "Yes, go on")), Some("No")),
         "judge" => (Some(("approve", "Yes, it is true")), Some("No")),
         "wait" => (None, Some("Take the confirmation back")),
         _ => (None, None),
@@ -250,7 +251,12 @@ fn buttons(next: &str, is_blocked: bool) -> Markup {
     let unblock =
         (is_blocked && next != "advance").then_some(("unblock", "Go on without the branch"));
     html! {
-        (bar::reason("reason", "If not: why?"))
+        @match (is_stalled, no) {
+            // The script sends a field with this id also with a yes.
+            (true, _) => (bar::reason("guidance", "Advice, or why not")),
+            (false, Some(_)) => (bar::reason("reason", "If not: why?")),
+            (false, None) => (bar::reason("reason", "Reason for an answer under More")),
+        }
         details #other-answers {
             summary { "More" }
             div {
@@ -268,6 +274,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_stall_asks_for_advice() {
+        for is_stalled in [false, true] {
+            let page = buttons("judge", true, is_stalled).0;
+            assert_eq!(page.contains(r#"id="guidance""#), is_stalled);
+        }
+    }
+
+    #[test]
     fn offers_only_answers_that_are_possible_now_and_none_before_the_script_runs() {
         for (next, is_blocked, expected) in [
             ("confirm", false, "ENDS decline confirm"),
@@ -276,7 +290,7 @@ mod tests {
             ("claim", true, "unblock ENDS"),
             ("advance", true, "ENDS"),
         ] {
-            let page = buttons(next, is_blocked).0;
+            let page = buttons(next, is_blocked, false).0;
             let answers = Vec::from_iter(
                 page.split(r#"disabled data-answer=""#)
                     .skip(1)
