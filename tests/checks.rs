@@ -171,11 +171,11 @@ struct Runner {
 impl Runner {
     /// Starts a runner that can read the folder `signals`. `data` tells two processes of one name apart.
     fn start(organism: &Organism, name: &str, data: &str) -> Runner {
-Runner::start_with(organism, name, data, "")
-}
+        Runner::start_with(organism, name, data, "")
+    }
 
-/// The same, with another section in its configuration.
-fn start_with(organism: &Organism, name: &str, data: &str, section: &str) -> Runner {
+    /// The same, with another section in its configuration.
+    fn start_with(organism: &Organism, name: &str, data: &str, section: &str) -> Runner {
         let client = organism
             .organism_folder()
             .join(format!("clients/{name}/client.toml"));
@@ -242,8 +242,13 @@ fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
 fn leader(organism: &Organism) -> &'static str {
     eventually("a node leads", STEP_TIMEOUT, || {
         let status = organism.status();
-        let leader = status["nodes"].as_array()?.iter().find(|it| it["role"] == "leader")?;
-        ["n1", "n2", "n3"].into_iter().find(|it| leader["name"] == *it)
+        let leader = status["nodes"]
+            .as_array()?
+            .iter()
+            .find(|it| it["role"] == "leader")?;
+        ["n1", "n2", "n3"]
+            .into_iter()
+            .find(|it| leader["name"] == *it)
     })
 }
 
@@ -451,7 +456,7 @@ fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() 
     let second = Runner::start(&organism, "second", "second");
     first.process.kill();
     landing.wait_for("running on second");
-let leader = leader(&organism);
+    let leader = leader(&organism);
     organism.kill(leader);
     organism.file("signals/a", "");
     landing.assert_exit(0, &["passed on second"]);

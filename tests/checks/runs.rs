@@ -42,9 +42,10 @@ impl Crew {
 
     fn start_service(&mut self, name: &'static str) {
         let section = format!(
-            "[{}]\ncommand = 'sh {}'\naccepts_delegation = true\nkey_files.API_KEY = '{}'\n",
+            "[{}]\ncommand = 'sh {}'\naccepts_delegation = {}\nkey_files.API_KEY = '{}'\n",
             if name == "reviewer" { name } else { "worker" },
             self.organism.path(&format!("signals/{name}.sh")),
+            name == "second",
             self.organism.path("provider.key"),
         );
         let section = if name == "runner" { "" } else { &section };
@@ -316,6 +317,9 @@ fn a_red_ends_the_program_and_the_work_goes_on_after_the_reset(crew: &Crew) {
     crew.clone
         .json("approver", "mission answer m2 --yes --reason say-please");
     crew.watch("m2", "holds work");
+    crew.clone
+        .run("mission delegate m2 --work part --path feature")
+        .assert_exit(2, &["first takes no delegated tasks"]);
     crew.clone.json(
         "operator",
         "red raise --scope repository:demo --reason drill",

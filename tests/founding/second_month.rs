@@ -326,7 +326,6 @@ impl Story {
         robin.done(&format!("echo \"{brief}\" >brief.toml"));
         eventually("both services ask for work", STEP_TIMEOUT, || {
             let answer = robin.run("redlatch mission new brief.toml");
-            eprintln!("{}", answer.err);
             (answer.code == Some(0)).then_some(())
         });
         page.open(&format!("{CONSOLE}/missions/m1"));

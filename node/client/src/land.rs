@@ -183,7 +183,9 @@ impl Client {
         let (signer, in_force) = &client.signer().await?;
         let resolved = complete(&mut request, client, signer, in_force)?;
         let plan = plan(&request, resolved, client, signer, in_force).await?;
-        checks::collect(client, signer, in_force, &plan).await.map(drop)
+        checks::collect(client, signer, in_force, &plan)
+            .await
+            .map(drop)
     }
 }
 

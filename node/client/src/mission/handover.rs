@@ -1,6 +1,7 @@
 //! The branches in which an agent passes something on: a part of the work, or notes for the next mission.
 
 use redlatch_journal::mission::Mission;
+use redlatch_proto::v1;
 use redlatch_types::Refusal;
 use redlatch_types::records::{
     BranchKind, BranchV1, ContractV1, ProofMethod, StepPhase, StepTermsV1, Text, WorkTermsV1,
@@ -11,6 +12,9 @@ use super::brief::{name, text};
 use super::hints::{because, join};
 use super::terms::patterns;
 use crate::failure::{Failure, refused, usage};
+
+/// The capability that a worker announces if it takes delegated tasks.
+pub const DELEGATION_CAPABILITY: &str = "delegation";
 
 /// The branch in which another worker lands a part of the open run's work.
 pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1, Failure> {
@@ -66,6 +70,26 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         },
     };
     blocking(state, BranchKind::Delegation, contract)
+}
+
+/// Refuses a delegation that its worker would refuse, before it ends a run and reserves budget.
+pub(super) fn if_accepted(branch: BranchV1, crew: &[v1::CrewMember]) -> Result<BranchV1, Failure> {
+    let workers = branch
+        .contract
+        .terms
+        .work_optional
+        .iter()
+        .flat_map(|it| &it.workers);
+    let refuses = |member: &&v1::CrewMember| {
+        let mut capabilities = member.announcement.iter().flat_map(|it| &it.capabilities);
+        workers.clone().any(|it| it.as_str() == member.name)
+            && capabilities.all(|it| it != DELEGATION_CAPABILITY)
+    };
+    match crew.iter().find(refuses) {
+        None => Ok(branch),
+        Some(member) => Err(usage(&format!("{} takes no delegated tasks", member.name))
+            .hint("its operator can set `worker.accepts_delegation = true`; or name another worker with --to")),
+    }
 }
 
 /// The branch in which a founder decides whether the next mission receives these notes.

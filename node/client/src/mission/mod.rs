@@ -58,6 +58,7 @@ use facts::{MissionFacts, fetch_head, fetch_live_state};
 
 pub use act::{Act, Branch, Claim, Delegation};
 pub use brief::ContractOptions;
+pub use handover::DELEGATION_CAPABILITY;
 pub use person::{Answer, Prompt};
 pub use propose::New;
 pub use verify::Verify;
@@ -227,7 +228,13 @@ async fn built(
             .await;
         }
         Act::Delegate(it) => {
-            return branched(client, mission, |state| handover::delegation(state, it)).await;
+            let crew = client
+                .ask(async |left| client.nodes.crew(left).await)
+                .await?
+                .members;
+            let branch =
+                |state: &Mission| handover::if_accepted(handover::delegation(state, it)?, &crew);
+            return branched(client, mission, branch).await;
         }
         Act::CarryForward(it) => {
             return branched(client, mission, |state| handover::carry_forward(state, it)).await;

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redlatch_client::attest::{Sandbox, TaskEnd};
+use redlatch_client::mission::DELEGATION_CAPABILITY;
 use redlatch_client::secret::Masker;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_link::file::{self, Access, FileError};
@@ -103,6 +104,11 @@ impl ProviderSetup {
         }
         let model = config.model.as_ref().map(Model::new).transpose()?;
         config.hosts.extend(model.iter().map(Model::host));
+        config.capabilities.extend(
+            config
+                .accepts_delegation
+                .then(|| DELEGATION_CAPABILITY.to_owned()),
+        );
         for (key, names) in [
             ("hosts", &mut config.hosts),
             ("capabilities", &mut config.capabilities),
