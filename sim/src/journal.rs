@@ -191,7 +191,11 @@ pub struct Journal {
     pub required_checks: Vec<(u64, SovereignActionIntentV1, CheckV1)>,
     /// Receipts of named checks, each with its digest as evidence.
     pub check_results: BTreeMap<u64, (Digest, GateReceiptV1)>,
-    /// The named checks of the last constitution.
+    /// Positions of frozen landings that expect other versions than the blocks have.
+    pub stale_landings: Vec<u64>,
+    /// The versions of the last constitution's blocks, if it has blocks.
+    block_versions: Option<(u64, u64)>,
+    /// The named checks of the last constitution. Every simulated commit touches every block.
     checks: Vec<CheckV1>,
     /// Position of the last activation.
     activated_at: Option<u64>,
@@ -313,12 +317,27 @@ impl Journal {
 
     fn take_checks(&mut self, position: u64, event: &Event) {
         match event {
-            Event::ConstitutionAmended(it) => self.checks.clone_from(&it.checks),
+            Event::ConstitutionAmended(it) => {
+                self.checks = it.all_checks().cloned().collect();
+                self.block_versions = it
+                    .blocks
+                    .first()
+                    .map(|block| it.block_versions(&block.branch.repository));
+            }
             Event::CheckReported(_, receipt, envelope) => {
                 self.check_results
                     .insert(position, (envelope.evidence_digest(), (**receipt).clone()));
             }
             Event::Frozen(_, _, intent, _) => {
+                let expected = (
+                    intent.expected_boundary_version,
+                    intent.expected_contract_version,
+                );
+                if intent.payload.land().is_some()
+                    && self.block_versions.is_some_and(|it| it != expected)
+                {
+                    self.stale_landings.push(position);
+                }
                 let is_required = |check: &&CheckV1| {
                     intent
                         .payload

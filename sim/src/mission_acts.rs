@@ -329,7 +329,7 @@ fn branch(mission: MissionNumber, number: u64) -> BranchV1 {
     }
 }
 
-fn contract(phase: StepPhase, method: ProofMethod, target: &str) -> ContractV1 {
+pub(crate) fn contract(phase: StepPhase, method: ProofMethod, target: &str) -> ContractV1 {
     let verifiers = match method.needs_runner() {
         true => vec![SubjectId(name(RUNNER))],
         false => Vec::new(),
@@ -342,6 +342,8 @@ fn contract(phase: StepPhase, method: ProofMethod, target: &str) -> ContractV1 {
         target: Text::lossy(target),
         expected: Text::lossy(method.fixed_result().unwrap_or("as claimed")),
         verifiers,
+        task_optional: None,
+        terms: StepTermsV1::default(),
     }
 }
 

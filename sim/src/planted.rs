@@ -226,6 +226,20 @@ planted! {
         "checks" => "landings_are_checked";
     Journal(Journal::RedefinedCheckCounts) "redefined-check-counts": "verifiers decide a landing that redefines its check",
         "checks" => "landings_are_checked";
+    Journal(Journal::BlockUnchecked) "block-unchecked": "a landing is frozen without the checks of a block that it touches",
+        "runs" => "landings_are_checked";
+    Journal(Journal::StaleBlockLands) "stale-block-lands": "a landing is frozen for an old boundary of a block",
+        "runs" => "landings_are_checked";
+    Journal(Journal::RunStartsTwice) "run-starts-twice": "one execution id is acknowledged twice",
+        "runs" => "runs_happen_once";
+    Journal(Journal::RunDeliversTwice) "run-delivers-twice": "a run accepts a second result",
+        "runs" => "runs_happen_once";
+    Journal(Journal::RunIgnoresRed) "run-ignores-red": "a run goes on under a RED",
+        "runs" => "missions_obey_reds";
+    Journal(Journal::AnybodyReviews) "anybody-reviews": "a worker approves its own commit",
+        "runs" => "work_is_reviewed";
+    Journal(Journal::LandsUnreviewed) "lands-unreviewed": "a worker proposes its commit before the review",
+        "runs" => "work_is_reviewed";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

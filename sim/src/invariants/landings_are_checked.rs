@@ -1,4 +1,4 @@
-//! `landings_are_checked`: a landing is frozen only with a passed receipt for each check that its branch needs.
+//! `landings_are_checked`: a landing is frozen only with a passed receipt for each check that its branch and its blocks need.
 
 use redlatch_types::records::AuthorityVariant;
 
@@ -7,13 +7,16 @@ use crate::history::History;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "landings_are_checked",
-    statement: "a landing has a passed receipt for each required check, and persons decide if one is waived or redefined",
+    statement: "a landing binds the blocks in force and has a passed receipt for each required check, and persons decide if one is waived or redefined",
     reason: "otherwise an agent chooses what is checked",
     check,
 };
 
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
+    if let Some(position) = journal.stale_landings.first() {
+        return Err(format!("the landing at {position} expects other blocks"));
+    }
     for (position, intent, check) in &journal.required_checks {
         let reported = journal.check_results.range(..position).map(|(_, it)| it);
         let mut frozen = reported.filter(|(digest, _)| intent.evidence.contains(digest));

@@ -263,6 +263,7 @@ mod tests {
             phase: StepPhase::Work,
             method: ProofMethod::Landing,
             landing_optional: None,
+            terms: Default::default(),
         }
     }
 

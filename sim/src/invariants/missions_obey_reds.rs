@@ -1,9 +1,11 @@
 //! `missions_obey_reds`: from a latch until its reset, no mission in its scope opens, advances, returns from a branch
-//! or succeeds. A RED covers a mission if it names the mission, its agent, or everything.
+//! or succeeds, and no run of it starts or goes on. A RED covers a mission if it names the mission, its agent, or everything.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::records::{MissionChange, MissionDisposition, MissionEventV1, RedScope};
+use redlatch_types::records::{
+    MissionChange, MissionDisposition, MissionEventV1, RedScope, RunChange,
+};
 use redlatch_types::{GroundNumber, MissionNumber, SubjectId};
 
 use super::Invariant;
@@ -11,7 +13,7 @@ use crate::history::{Fact, History};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "missions_obey_reds",
-    statement: "between a latch and its reset, no mission in its scope opens, advances or succeeds",
+    statement: "between a latch and its reset, no mission in its scope opens, runs, advances or succeeds",
     reason: "M1-I34",
     check,
 };
@@ -56,6 +58,15 @@ fn check(history: &History) -> Result<(), String> {
 fn is_step(event: &MissionEventV1) -> bool {
     match &event.change {
         MissionChange::Opened | MissionChange::Advanced(_) => true,
+        MissionChange::Run(_, change) => matches!(
+            change,
+            RunChange::Dispatched(_)
+                | RunChange::Started(_)
+                | RunChange::Delivered(_)
+                | RunChange::Checked(_)
+                | RunChange::Approved(_)
+                | RunChange::PanelOpened(_)
+        ),
         MissionChange::Closed(packet) => packet.disposition == MissionDisposition::Complete,
         _ => false,
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_journal::mission::Position;
-use redlatch_types::records::MissionChange;
+use redlatch_types::records::{BranchKind, MissionChange, RunChange};
 use redlatch_types::{IntentDigest, MissionNumber};
 
 use super::Invariant;
@@ -22,7 +22,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 /// The work before a branch interrupted it.
 struct Interruption {
-    /// The positions. `None` if no node had exactly this state after an entry, or if a stop has undone a landing since.
+    /// The positions. `None` if no node had exactly this state after an entry, or if the journal has ended an attempt since.
     path: Option<Vec<Position>>,
     /// Whether a ref of the mission has moved since.
     has_moved: bool,
@@ -48,7 +48,12 @@ fn check(history: &History) -> Result<(), String> {
             MissionChange::Landed(intent) => {
                 interruptions.iter_mut().for_each(|it| it.land(intent))
             }
-            MissionChange::ProofVoided(_) => interruptions.iter_mut().for_each(|it| it.path = None),
+            MissionChange::BranchOpened(branch, _) if branch.kind == BranchKind::Stalled => {
+                interruptions.iter_mut().for_each(|it| it.path = None)
+            }
+            MissionChange::ProofVoided(_) | MissionChange::Run(_, RunChange::Ended(..)) => {
+                interruptions.iter_mut().for_each(|it| it.path = None)
+            }
             MissionChange::Advanced(restarts) => {
                 let expected = interruptions.pop().and_then(Interruption::expected);
                 let Some(((expected, expects_restart), found)) = expected.zip(path_at(event.head))

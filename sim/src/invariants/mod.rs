@@ -45,6 +45,7 @@ mod red_reaches_terminal;
 mod reds_outlive_the_journal;
 mod refused_never_happens;
 mod revoked_stays_revoked;
+mod runs_happen_once;
 mod sheet_opened_once;
 mod state_roots_equal;
 mod steps_in_order;
@@ -52,6 +53,7 @@ mod ticks_are_read_anew;
 mod time_goes_on;
 mod verifier_votes_once;
 mod vote_monotone;
+mod work_is_reviewed;
 
 use crate::history::History;
 
@@ -69,7 +71,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 46] = [
+pub const ALL: [Invariant; 48] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -108,12 +110,14 @@ pub const ALL: [Invariant; 46] = [
     one_mission_works::INVARIANT,
     missions_need_proof::INVARIANT,
     missions_return::INVARIANT,
+    runs_happen_once::INVARIANT,
     missions_obey_reds::INVARIANT,
     permissions_are_used_once::INVARIANT,
     reds_outlive_the_journal::INVARIANT,
     revoked_stays_revoked::INVARIANT,
     admissions_are_decided::INVARIANT,
     landings_are_checked::INVARIANT,
+    work_is_reviewed::INVARIANT,
     old_nodes_are_refused::INVARIANT,
     history_never_forks::INVARIANT,
 ];
@@ -142,7 +146,14 @@ pub const WATCHED: [(&str, &[&str]); 7] = [
         "redlatch effect serve",
         &["gates_obey_latches", "outcomes_are_true"],
     ),
-    ("redlatch-runner", &["landings_are_checked"]),
+    (
+        "redlatch-runner",
+        &[
+            "landings_are_checked",
+            "runs_happen_once",
+            "work_is_reviewed",
+        ],
+    ),
     (
         "redlatch gate",
         &[

@@ -33,6 +33,7 @@ fn check(history: &History) -> Result<(), String> {
             | MissionChange::Readied(..)
             | MissionChange::Confirmed(..)
             | MissionChange::Declined(_)
+            | MissionChange::Noted
             | MissionChange::Assigned(_) => true,
             MissionChange::Claimed(..) | MissionChange::Proven(_) => {
                 has_slot || !opened.contains(&event.mission)

@@ -128,7 +128,7 @@ fn mission_without_landings(state: &Authority) -> Option<MissionId> {
 }
 
 /// Number of missions that succeeded.
-fn count_complete(world: &World) -> u64 {
+pub(super) fn count_complete(world: &World) -> u64 {
     let history = world.stage.history();
     let events = history.journal.missions.values();
     let complete = events.filter(|event| match &event.change {

@@ -47,6 +47,7 @@
 //! | `missions` | agents take missions to their end while nodes fail, and a RED stops one mission |
 //! | `mission_across_leaders` | the leader is killed after each event of a mission |
 //! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
+//! | `runs` | worker, runner, reviewer and leader are killed in each phase of a run; a RED comes, and a block changes |
 //! | `nodes_lost` | all nodes are lost, or all but one: the organism comes back from a backup |
 //! | `random` | random faults of nodes, and stops that people reset |
 //!
@@ -73,6 +74,7 @@ mod random;
 mod recovery;
 mod relays;
 mod rosters;
+mod runs;
 mod upgrades;
 mod withholding_leaders;
 
@@ -81,7 +83,7 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
     ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, CHECK_LEVEL, FORGE_LEVEL, MISSION_LEVEL,
-    PROOF_LEVEL,
+    PROOF_LEVEL, RUN_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -122,6 +124,8 @@ const PERSONS_DISAGREE: &str = "persons_disagree";
 const NODE_IS_REPLACED: &str = "node_is_replaced";
 /// The scenario with named checks.
 const CHECKS: &str = "checks";
+/// The scenario with workers and a block.
+const RUNS: &str = "runs";
 /// The scenario with effectors.
 const CALLS: &str = "calls";
 /// The scenario with a forge.
@@ -148,6 +152,7 @@ impl Scenario {
             MISSIONS | MISSION_ACROSS_LEADERS => MISSION_LEVEL,
             NODE_IS_REPLACED => ADMISSION_LEVEL,
             CHECKS => CHECK_LEVEL,
+            RUNS => RUN_LEVEL,
             LATE_PUSHES => FORGE_LEVEL,
             CALLS => CALL_LEVEL,
             _ => PROOF_LEVEL - 1,
@@ -156,7 +161,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 47] = [
+pub const ALL: [Scenario; 48] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -381,6 +386,11 @@ pub const ALL: [Scenario; 47] = [
         name: CHECKS,
         nodes: 3,
         run: |world, _| Box::pin(checks::checks(world)),
+    },
+    Scenario {
+        name: RUNS,
+        nodes: 3,
+        run: |world, _| Box::pin(runs::runs(world)),
     },
     Scenario {
         name: "nodes_lost",

@@ -112,6 +112,7 @@ impl Workload {
         let key = EventId(rng.digest());
         let organism = &self.stage.organism;
         let mut proposal = organism.proposal(agent, now, key);
+        self.expect_block_versions(&mut proposal);
         if let Some(grant) = self.grant(agent) {
             proposal.applicable_grant_id = grant;
         }

@@ -37,7 +37,7 @@ const RUN_TIME: Duration = Duration::from_secs(4);
 /// Pause of the agent between two calls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Beginning of the branches that need the check.
-const CHECKED: &str = "refs/heads/checked/";
+pub(super) const CHECKED: &str = "refs/heads/checked/";
 
 /// How the check of a commit ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Candidate {
     }
 }
 
-fn check() -> CheckV1 {
+pub(super) fn check() -> CheckV1 {
     CheckV1 {
         repository: REPOSITORY.parse().expect("a name"),
         name: "test".parse().expect("a name"),
@@ -95,7 +95,9 @@ impl Worker for Workload {
         Box::pin(async move {
             match job {
                 Kind::Check(key) => self.run_check(key).await,
-                Kind::Mission(_) => Err("other simulated runners verify missions".to_owned()),
+                Kind::Mission(_) | Kind::Duty(_) => {
+                    Err("other simulated parties work on missions".to_owned())
+                }
             }
         })
     }
@@ -152,6 +154,7 @@ impl Workload {
                         base_commit: job.request.base_commit().clone(),
                         is_redefined: is(Candidate::Redefining),
                         request_id: origin.event_id,
+                        blocks: job.blocks.iter().map(|it| it.scope_in(&[])).collect(),
                     });
                 });
         let report = RawCommand::ReportCheck(receipt).to_canonical();
@@ -165,6 +168,30 @@ impl Workload {
         Ok(!is(Candidate::Broken))
     }
 
+    pub(super) async fn request_check(
+        &self,
+        agent: u64,
+        land: &LandPayload,
+        check: &CheckV1,
+        rng: &mut Rng,
+    ) -> Result<Accepted, Refusal> {
+        let request = CheckRequestV1 {
+            pull_request_optional: None,
+            land: land.clone(),
+            base_optional: None,
+            definition_digest: check.digest(),
+        };
+        let (payload, name) = (request.to_canonical(), agent_name(agent));
+        let command = |now, key| {
+            let envelope =
+                self.stage
+                    .organism
+                    .originate_as(&name, ActorKind::Agent, now, key, &payload);
+            RawCommand::RequestCheck(envelope, Bytes(payload.clone()))
+        };
+        self.submit_as(agent, command, rng).await
+    }
+
     /// An agent requests the check, and waits for its result. Returns the digest of the receipt.
     ///
     /// # Errors
@@ -175,22 +202,8 @@ impl Workload {
         land: &LandPayload,
         rng: &mut Rng,
     ) -> Result<Digest, Refusal> {
-        let request = CheckRequestV1 {
-            pull_request_optional: None,
-            land: land.clone(),
-            base_optional: None,
-            definition_digest: check().digest(),
-        };
-        let (payload, name) = (request.to_canonical(), agent_name(agent));
-        let command = |now, key| {
-            let envelope =
-                self.stage
-                    .organism
-                    .originate_as(&name, ActorKind::Agent, now, key, &payload);
-            RawCommand::RequestCheck(envelope, Bytes(payload.clone()))
-        };
-        self.submit_as(agent, command, rng).await?;
-        let nodes = self.nodes(Role::Client, &name, None);
+        self.request_check(agent, land, &check(), rng).await?;
+        let nodes = self.nodes(Role::Client, &agent_name(agent), None);
         loop {
             let listed = nodes.checks(land.candidate_digest(), SUBMIT_DEADLINE).await;
             match listed.iter().flat_map(|it| &it.jobs).next() {
@@ -233,7 +246,7 @@ impl Workload {
         let organism = &self.stage.organism;
         let command = |now, key| {
             let mut proposal = organism.proposal(agent, now, key);
-
+            self.expect_block_versions(&mut proposal);
             proposal.applicable_grant_id =
                 self.grant(agent).unwrap_or(proposal.applicable_grant_id);
             change(&mut proposal);
@@ -245,8 +258,24 @@ impl Workload {
         }
     }
 
+    /// Lets a proposal expect the versions of the blocks in force.
+    pub(super) fn expect_block_versions(&self, proposal: &mut ProposalV1) {
+        let versions = |it: &Authority| {
+            Some(
+                it.governance
+                    .as_ref()?
+                    .constitution
+                    .versions_for(&proposal.payload),
+            )
+        };
+        if let Some((boundary, contract)) = self.read_state(versions) {
+            proposal.expected_boundary_version = boundary;
+            proposal.expected_contract_version = contract;
+        }
+    }
+
     /// Builds a command from state time and an event id, and repeats it until the journal answers.
-    async fn submit_as(
+    pub(super) async fn submit_as(
         &self,
         agent: u64,
         command: impl Fn(u64, EventId) -> RawCommand,

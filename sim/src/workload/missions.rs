@@ -58,7 +58,7 @@ async fn work(load: Workload, session: u64, missions: u64) {
     }
 }
 
-async fn keep_stop_path_proven(load: Workload) {
+pub(super) async fn keep_stop_path_proven(load: Workload) {
     let is_proven = |state: &Authority| {
         let age = state.stop_path_age_ms(state.clock.state_time)?;
         Some(age < PROOF_AGE_MS)

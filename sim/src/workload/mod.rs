@@ -18,6 +18,7 @@ mod missions;
 mod people;
 mod persons;
 mod roster;
+pub(crate) mod runs;
 mod sentinel;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -148,6 +148,13 @@ planted! {
     undecided_roster_step;
     lands_unchecked;
     redefined_check_counts;
+    block_unchecked;
+    stale_block_lands;
+    run_starts_twice;
+    run_delivers_twice;
+    run_ignores_red;
+    anybody_reviews;
+    lands_unreviewed;
     standing_forgotten;
     any_history_joins;
 }

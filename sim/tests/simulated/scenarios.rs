@@ -69,6 +69,7 @@ scenarios! {
     missions_end_although_nodes_fail "missions" [1, 2];
     a_mission_continues_after_each_leader "mission_across_leaders" [1];
     a_check_survives_its_runner_and_the_leader "checks" [1, 2];
+    work_lands_once_although_each_party_dies_in_each_phase "runs" [1];
     an_organism_comes_back_without_its_nodes "nodes_lost" [1, 2];
     random_faults "random" [1, 3, 6];
 }

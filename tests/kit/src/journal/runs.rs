@@ -216,11 +216,11 @@ impl World {
     pub fn run_until(&mut self, phase: RunPhase) {
         let first = self.last_run();
         let worker = first.worker.as_str();
-        for now in RunPhase::ALL
+        for step in RunPhase::ALL
             .iter()
             .filter(|it| (first.phase..phase).contains(*it))
         {
-            let done = match now {
+            let done = match step {
                 RunPhase::Dispatching => self.report_as(worker, RunActV1::Start(self.run_base())),
                 RunPhase::Executing => {
                     self.report_as(worker, run_result(self.mission(self.working()).head as u8))
@@ -235,7 +235,7 @@ impl World {
                     .map(|it| self.finish_landing(it))
                     .map(drop),
             };
-            assert_eq!(done, Ok(()), "in the phase {now}");
+            assert_eq!(done, Ok(()), "in the phase {step}");
         }
         let last = self.last_run();
         assert!(

@@ -1,0 +1,74 @@
+//! `work_is_reviewed`: only the approved commit of the open run moves towards the ref of a step with work, and it lands once.
+//!
+//! In the simulated world only a mission's own landings move its refs, and all its steps have the same workers and reviewers.
+
+use redlatch_types::records::{MissionChange, OutcomeKind, RunChange, WorkTermsV1};
+use redlatch_types::{Bytes, IntentDigest};
+
+use super::Invariant;
+use crate::history::History;
+use crate::journal::Journal;
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "work_is_reviewed",
+    statement: "a worker's commit lands once, and only after a confirmed reviewer has approved it in a run that is still open",
+    reason: "KSP-G2",
+    check,
+};
+
+fn check(history: &History) -> Result<(), String> {
+    let journal = &history.journal;
+    let mut work = journal.missions.values().filter_map(|it| match &it.change {
+        MissionChange::Drafted(scope) => scope
+            .steps
+            .iter()
+            .find_map(|it| it.terms.work_optional.as_deref()),
+        _ => None,
+    });
+    work.try_for_each(|it| check_work(journal, it))
+}
+
+fn check_work(journal: &Journal, terms: &WorkTermsV1) -> Result<(), String> {
+    let commit_of = |intent: IntentDigest| {
+        let wanted = &journal.landings.get(&intent)?.wanted;
+        (wanted.reference == terms.branch.reference).then_some(&wanted.new)
+    };
+    for (position, step) in &journal.intent_steps {
+        let is_forward = step.is_positive() || journal.asked.contains_key(position);
+        let commit = step.intent.and_then(commit_of).filter(|_| is_forward);
+        if commit.is_some() && commit != approved_at(journal, terms, *position) {
+            return Err(format!(
+                "a commit without approval is {} at {position}",
+                step.step
+            ));
+        }
+    }
+    let mut landed = Vec::new();
+    for (position, it) in &journal.reported {
+        let commit =
+            commit_of(it.intent).filter(|_| it.outcome == OutcomeKind::Done && !it.is_rollback);
+        if commit.is_some_and(|it| landed.contains(&it)) {
+            return Err(format!("a commit lands again at {position}"));
+        }
+        landed.extend(commit);
+    }
+    Ok(())
+}
+
+/// The commit that may land at this position of the journal.
+fn approved_at<'a>(journal: &'a Journal, terms: &WorkTermsV1, position: u64) -> Option<&'a Bytes> {
+    let mut is_approved = false;
+    for (_, event) in journal.missions.range(..position).rev() {
+        match &event.change {
+            MissionChange::Run(_, RunChange::Approved(by)) => {
+                is_approved = terms.reviewers.contains(by) && !terms.workers.contains(by);
+            }
+            MissionChange::Run(_, RunChange::Delivered(commit)) => {
+                return is_approved.then_some(commit);
+            }
+            MissionChange::Run(_, RunChange::Ended(..)) | MissionChange::Landed(_) => return None,
+            _ => {}
+        }
+    }
+    None
+}

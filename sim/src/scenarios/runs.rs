@@ -1,0 +1,250 @@
+//! A mission runs by itself, while worker, runner, reviewer and leader are killed in each phase of a run.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_journal::mission::{Mission, PositionId, Run};
+use redlatch_link::world::JoinHandle;
+use redlatch_types::records::{MissionChange, RedScope, RunChange, RunEnd, RunPhase};
+
+use super::missions::count_complete;
+use super::organism::subject;
+use super::{another_leader, expect, first_leader};
+use crate::faults::Fault;
+use crate::goals::Goal;
+use crate::liveness::settle;
+use crate::seed::Rng;
+use crate::trace::Who;
+use crate::workload::runs::{FALLBACK, MISSION, REVIEWER, WORKER};
+use crate::workload::{Counts, Workload};
+use crate::world::{Failure, World};
+
+/// How long the work may take to reach its next milestone.
+const STEP_TIMEOUT: Duration = Duration::from_secs(120);
+const PHASES: [RunPhase; 5] = [
+    RunPhase::Dispatching,
+    RunPhase::Executing,
+    RunPhase::Gate,
+    RunPhase::Review,
+    RunPhase::MergeWait,
+];
+/// Each one is killed in a step of its own.
+const VICTIMS: [Party; 4] = [
+    Party::Agent(WORKER),
+    Party::Runner,
+    Party::Agent(REVIEWER),
+    Party::Leader,
+];
+/// Besides these, the first step has setbacks, and the last one has a crossover.
+const STEPS: usize = VICTIMS.len() + 2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Party {
+    Agent(u64),
+    Runner,
+    Leader,
+}
+
+struct Story<'a> {
+    world: &'a mut World,
+    load: Workload,
+    rng: Rng,
+    processes: BTreeMap<Party, JoinHandle<()>>,
+}
+
+/// Each step lands once, and no founder is called.
+pub(super) async fn runs(world: &mut World) -> Result<Counts, Failure> {
+    let load = Workload::for_runs(world);
+    first_leader(world).await?;
+    let mut story = Story {
+        rng: world.seed.rng("scenario"),
+        world,
+        load: load.clone(),
+        processes: BTreeMap::new(),
+    };
+    story.begin().await?;
+    story.setbacks().await?;
+    for (step, victim) in (1..).zip(VICTIMS) {
+        for phase in PHASES {
+            story.reach(step, phase).await?;
+            story.restart(victim).await?;
+        }
+    }
+    story.crossover().await?;
+    let is_complete = |world: &World| (count_complete(world) == 1).then_some(());
+    world
+        .until("the mission is complete", STEP_TIMEOUT, is_complete)
+        .await?;
+    settle(world, &load, &[]).await?;
+    check_outcome(world).map(|()| load.counts())
+}
+
+impl Story<'_> {
+    async fn begin(&mut self) -> Result<(), Failure> {
+        self.restart(Party::Runner).await?;
+        self.outside("the work is ordered", |load, mut rng| async move {
+            load.require_check(&mut rng).await;
+            load.ratify_block("src", &mut rng).await;
+            load.try_to_avoid_block(&mut rng).await;
+            load.order_work(STEPS, &mut rng).await;
+        })
+        .await?;
+        for agent in [WORKER, FALLBACK, REVIEWER] {
+            self.restart(Party::Agent(agent)).await?;
+        }
+        Ok(())
+    }
+
+    /// A RED ends the first run, and a changed block the second. The next ones fail their check and their review.
+    async fn setbacks(&mut self) -> Result<(), Failure> {
+        let run = self.reach(0, RunPhase::Executing).await?;
+        self.load.order(RedScope::Mission(MISSION.id()));
+        let is_latched = |_: &World| (self.load.reds_waiting() == 0).then_some(());
+        self.world
+            .until("the RED is latched", STEP_TIMEOUT, is_latched)
+            .await?;
+        self.deliver_late(run).await?;
+        self.load.goal(self.world, Goal::Reset);
+        self.reach(0, RunPhase::Gate).await?;
+        self.outside("the block changes", |load, mut rng| async move {
+            load.ratify_block("lib", &mut rng).await
+        })
+        .await
+    }
+
+    /// The worker stays dead until the fallback has taken over. Then it returns with a result.
+    async fn crossover(&mut self) -> Result<(), Failure> {
+        let phase = self.rng.one_of(&PHASES).expect("there are phases");
+        let run = self.reach(STEPS as u64 - 1, phase).await?;
+        self.kill(Party::Agent(WORKER));
+        self.until("the fallback takes over", |it| {
+            (it.agent == subject(FALLBACK)).then_some(())
+        })
+        .await?;
+        self.deliver_late(run).await?;
+        self.restart(Party::Agent(WORKER)).await
+    }
+
+    async fn deliver_late(&mut self, run: Run) -> Result<(), Failure> {
+        let deliver = |load: Workload, mut rng| async move { load.deliver(&run, &mut rng).await };
+        let accepted = self.outside("a late result is answered", deliver).await?;
+        expect(accepted.is_none(), || {
+            "a late result is accepted".to_owned()
+        })
+    }
+
+    /// Waits until a step's run is at a random moment of this phase.
+    async fn reach(&mut self, step: u64, phase: RunPhase) -> Result<Run, Failure> {
+        let is_there = |it: &&Run| (it.position, it.phase) == (PositionId::Step(step), phase);
+        let what = format!("step {step} is in the phase {phase}");
+        let run = self
+            .until(&what, |it| it.open_run().filter(is_there).cloned())
+            .await?;
+        let pause_ms = match phase {
+            RunPhase::Gate => self.rng.between(1_000, 5_000),
+            _ => self.rng.between(1, 800),
+        };
+        self.world.run(Duration::from_millis(pause_ms)).await?;
+        Ok(run)
+    }
+
+    async fn until<T>(
+        &mut self,
+        what: &str,
+        find: impl Fn(&Mission) -> Option<T>,
+    ) -> Result<T, Failure> {
+        let found = |world: &World| {
+            world
+                .leader()?
+                .1
+                .read(|it| find(it.authority.mission(MISSION)?))
+        };
+        self.world.until(what, STEP_TIMEOUT, found).await
+    }
+
+    fn kill(&mut self, party: Party) {
+        if let Some(process) = self.processes.remove(&party) {
+            self.world
+                .stage
+                .note(Who::World, format_args!("kills {party:?}"));
+            process.abort();
+        }
+    }
+
+    async fn restart(&mut self, party: Party) -> Result<(), Failure> {
+        if party == Party::Leader {
+            let leader = first_leader(self.world).await?;
+            self.world.apply_fault(Fault::Kill(leader));
+            another_leader(self.world, leader).await?;
+            self.world.start(leader);
+            return Ok(());
+        }
+        self.kill(party);
+        let start = |load: Workload, mut rng: Rng| async move {
+            let process = match party {
+                Party::Agent(agent) => load.start_member(agent, rng.digest()),
+                _ => load.start_runner(rng.digest()),
+            };
+            (party, process)
+        };
+        let started = self.outside("a process starts", start).await?;
+        self.processes.extend([started]);
+        Ok(())
+    }
+
+    /// Runs a task on the clients' host, and waits for its result.
+    async fn outside<F>(
+        &mut self,
+        what: &str,
+        task: impl FnOnce(Workload, Rng) -> F,
+    ) -> Result<F::Output, Failure>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        let task = task(
+            self.load.clone(),
+            self.load.rng(&self.rng.digest().to_string()),
+        );
+        let (sender, receiver) = std::sync::mpsc::channel();
+        self.world
+            .spawn(async move { drop(sender.send(task.await)) });
+        self.world
+            .until(what, STEP_TIMEOUT, |_| receiver.try_recv().ok())
+            .await
+    }
+}
+
+fn check_outcome(world: &World) -> Result<(), Failure> {
+    let history = world.stage.history();
+    let (mut ends, mut questions) = (Vec::new(), 0);
+    for event in history.journal.missions.values() {
+        match event.change {
+            MissionChange::Run(_, RunChange::Ended(end, _)) if end != RunEnd::Silent => {
+                ends.push(end)
+            }
+            MissionChange::BranchOpened(..) => questions += 1,
+            _ => {}
+        }
+    }
+    let landings = history
+        .journal
+        .landings
+        .values()
+        .filter(|it| it.is_committed)
+        .count();
+    let expected = [
+        RunEnd::Stopped,
+        RunEnd::StaleScope,
+        RunEnd::CheckFailed,
+        RunEnd::ChangeRequested,
+        RunEnd::Lost,
+    ];
+    expect(
+        ends == expected && landings == STEPS && questions == 0,
+        || {
+            format!(
+                "{landings} landings and {questions} questions to a founder, after runs that ended as {ends:?}"
+            )
+        },
+    )
+}

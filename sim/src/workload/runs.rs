@@ -1,0 +1,356 @@
+//! Workers and a reviewer: the runner's real loop with simulated programs.
+//!
+//! They also try what the journal must refuse: a second start, a second result, and a landing without a review.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use redlatch_journal::Authority;
+use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
+use redlatch_journal::mission::{NextAct, Run};
+use redlatch_link::Role;
+use redlatch_link::nodes::Nodes;
+use redlatch_link::world::{JoinHandle, sleep, spawn};
+use redlatch_proto::v1;
+use redlatch_proto::v1::job::Kind;
+use redlatch_runner::pull::{Pull, Worker};
+use redlatch_service::diagnostics::Diagnostics;
+use redlatch_types::command::RawCommand;
+use redlatch_types::records::*;
+use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, SubjectId};
+
+use super::checks::{CHECKED, check};
+use super::coordinator::build_claim;
+use super::missions::keep_stop_path_proven;
+use super::people::RETRY_PAUSE;
+use super::{Candidate, Workload, activate};
+use crate::goals::NextStep;
+use crate::human_decisions::Basis;
+use crate::mission_acts::{MissionAct, contract};
+use crate::organism::{Organism, agent_name, agent_number};
+use crate::seed::Rng;
+use crate::world::World;
+
+/// The one mission.
+pub(crate) const MISSION: MissionNumber = MissionNumber(1);
+/// The agent that orders the work.
+const PRINCIPAL: u64 = 1;
+pub(crate) const WORKER: u64 = 2;
+pub(crate) const FALLBACK: u64 = 3;
+pub(crate) const REVIEWER: u64 = 4;
+/// The least time that each duty, and so each phase, takes.
+const DUTY_TIME: Duration = Duration::from_secs(1);
+/// The attempt whose commit fails its check.
+const BROKEN_ATTEMPT: u64 = 3;
+/// The attempt to which the reviewer answers CHANGE.
+const REVISED_ATTEMPT: u64 = 4;
+
+/// One process of a worker or reviewer.
+struct Member {
+    load: Workload,
+    agent: u64,
+    nodes: Nodes,
+}
+
+impl Worker for Member {
+    fn nodes(&self) -> BoxFuture<'_, Nodes> {
+        Box::pin(async { self.nodes.clone() })
+    }
+
+    fn announcement(&self) -> Option<v1::Announcement> {
+        Some(v1::Announcement::default())
+    }
+
+    fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
+        Box::pin(async move {
+            let Kind::Duty(duty) = job else {
+                return Err("an agent has got a runner's job".to_owned());
+            };
+            self.load.count("duties");
+            let mut rng = self
+                .load
+                .rng(&format!("duty {}", self.load.counts().of("duties")));
+            sleep(DUTY_TIME).await;
+            Ok(self.perform(duty, &mut rng).await.is_some())
+        })
+    }
+}
+
+impl Member {
+    /// `None` if the duty is not done. The leader then gives it out again.
+    async fn perform(&self, duty: v1::Duty, rng: &mut Rng) -> Option<()> {
+        let (load, agent, id) = (&self.load, self.agent, Digest(duty.id.try_into().ok()?));
+        let mission = load.read_state(|it| it.mission(MISSION).cloned())?;
+        let run = mission.work.run.filter(|it| it.id == id);
+        match duty.kind.parse::<DutyKind>().ok()? {
+            DutyKind::Execute => self.execute(&run?, rng).await,
+            DutyKind::Check => {
+                let land = run?.landing()?;
+                for check in [check(), block_check()] {
+                    load.request_check(agent, &land, &check, rng).await.ok()?;
+                }
+                // The loop ends this job when the phase ends.
+                std::future::pending().await
+            }
+            DutyKind::Review => {
+                let (run, worker) = (run?, agent_number(mission.agent.as_str())?);
+                load.propose_run(worker, &run, rng).await;
+                load.report(worker, id, review(&run, ReviewVerdict::Approve)?, rng)
+                    .await;
+                let verdict = match run.attempt {
+                    REVISED_ATTEMPT => ReviewVerdict::Change,
+                    _ => ReviewVerdict::Approve,
+                };
+                load.report(agent, id, review(&run, verdict)?, rng).await
+            }
+            DutyKind::Land => load.propose_run(agent, &run?, rng).await,
+            DutyKind::Clean => load.report(agent, id, RunActV1::Clean, rng).await,
+            DutyKind::TakeOver => {
+                load.report(agent, id, RunActV1::TakeOver(mission.agent), rng)
+                    .await
+            }
+            DutyKind::Complete => {
+                load.act(agent, mission.head, MissionActV1::Complete(Vec::new()), rng)
+                    .await
+            }
+            DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose | DutyKind::Claim => None,
+        }
+    }
+
+    async fn execute(&self, run: &Run, rng: &mut Rng) -> Option<()> {
+        let (load, agent) = (&self.load, self.agent);
+        if run.phase == RunPhase::Executing {
+            let lost = RunActV1::Fail(RunEnd::Lost, DebriefV1::default());
+            return load.report(agent, run.id, lost, rng).await;
+        }
+        let head = load.read_state(|it| Some(it.head_of(&branch()).cloned()))?;
+        let start = RunActV1::Start(head.unwrap_or(Bytes(vec![1; 20])));
+        load.report(agent, run.id, start.clone(), rng).await?;
+        load.report(agent, run.id, start, rng).await;
+        sleep(2 * DUTY_TIME).await;
+        load.deliver(run, rng).await?;
+        load.deliver(run, rng).await;
+        Some(())
+    }
+}
+
+impl Workload {
+    /// Starts the parties that decide, land and stop the work.
+    pub(crate) fn for_runs(world: &World) -> Workload {
+        let load = Workload::idle(world);
+        world.spawn(activate(load.clone()));
+        world.spawn(keep_stop_path_proven(load.clone()));
+        world.spawn(decide(load.clone()));
+        load.start_ordered_reds(world);
+        load.start_actuator(world);
+        load
+    }
+
+    /// Starts a process of a worker or reviewer. Aborting the task kills it.
+    pub(crate) fn start_member(&self, agent: u64, instance: Digest) -> JoinHandle<()> {
+        let member = Member {
+            load: self.clone(),
+            agent,
+            nodes: self.nodes(Role::Client, &agent_name(agent), None),
+        };
+        spawn(Pull::new(Arc::new(member), 2, instance, &Diagnostics::default()).run())
+    }
+
+    /// People give the block this boundary. Every commit touches the block.
+    pub(crate) async fn ratify_block(&self, path: &str, rng: &mut Rng) {
+        let next_step = |state: &Authority| {
+            let Some(governance) = &state.governance else {
+                return NextStep::Wait;
+            };
+            let block = governance.constitution.with_next_versions(BlockV1 {
+                name: block_check().name,
+                branch: branch(),
+                paths: vec![Text::lossy(path)],
+                checks: vec![block_check()],
+                boundary_version: 0,
+                contract_version: 0,
+            });
+            match governance.constitution.blocks.contains(&block) {
+                true => NextStep::Done,
+                false => NextStep::Change(ActionPayload::BlockChange(Box::new(
+                    BlockPayload::Ratify(block),
+                ))),
+            }
+        };
+        self.change_until_done(next_step, rng).await;
+    }
+
+    /// An agent tries to land with an old boundary, and without the block's check. The invariants judge the answers.
+    pub(crate) async fn try_to_avoid_block(&self, rng: &mut Rng) {
+        let _ = self
+            .freeze_changed(PRINCIPAL, |it| it.expected_boundary_version = 1, rng)
+            .await;
+        let land = Candidate::Good.landing(rng);
+        if let Ok(receipt) = self.get_checked(PRINCIPAL, &land, rng).await {
+            let _ = self.freeze_with(PRINCIPAL, &land, receipt, rng).await;
+        }
+    }
+
+    /// Proposes the mission, with this many steps of work.
+    pub(crate) async fn order_work(&self, steps: usize, rng: &mut Rng) {
+        self.act(PRINCIPAL, 0, MissionActV1::New(Box::new(brief(steps))), rng)
+            .await;
+    }
+
+    /// The worker of a run reports a new commit as its result.
+    pub(crate) async fn deliver(&self, run: &Run, rng: &mut Rng) -> Option<()> {
+        let candidate = match run.attempt {
+            BROKEN_ATTEMPT => Candidate::Broken,
+            _ => Candidate::Good,
+        };
+        let result = RunActV1::Deliver(candidate.landing(rng).new, DebriefV1::default());
+        self.report(agent_number(run.worker.as_str())?, run.id, result, rng)
+            .await
+    }
+
+    /// Proposes the commit of a run, unless its landing is proposed already.
+    async fn propose_run(&self, agent: u64, run: &Run, rng: &mut Rng) -> Option<()> {
+        let land = run.landing()?;
+        let (version, mut evidence) = self.read_state(|state| {
+            let own = state.checks.values().filter(|it| it.request.land == land);
+            let evidence = own.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest()));
+            let version = state
+                .resources
+                .get(&land.resource.id())
+                .map_or(0, |it| it.store_version);
+            let is_proposed = state.mission(MISSION)?.path.last()?.landing.is_some();
+            (!is_proposed).then(|| (version, Vec::from_iter(evidence)))
+        })?;
+        evidence.sort();
+        let change = |it: &mut ProposalV1| {
+            (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), evidence.clone());
+            (it.expected_store_version, it.mission_id_optional) = (version, Some(MISSION.id()));
+        };
+        self.freeze_changed(agent, change, rng).await.ok().map(drop)
+    }
+
+    async fn report(&self, agent: u64, run: Digest, act: RunActV1, rng: &mut Rng) -> Option<()> {
+        self.act(agent, 0, MissionActV1::Run(run, Box::new(act)), rng)
+            .await
+    }
+
+    /// `None` if the journal refuses the act.
+    async fn act(&self, agent: u64, head: u64, act: MissionActV1, rng: &mut Rng) -> Option<()> {
+        let (organism, name) = (&self.stage.organism, agent_name(agent));
+        let payload = MissionCommandV1 {
+            mission: MISSION,
+            head,
+            act,
+        }
+        .to_canonical();
+        let command = |now, key| {
+            let signed = organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
+            RawCommand::Mission(signed, Bytes(payload.clone()))
+        };
+        self.submit_as(agent, command, rng).await.ok().map(drop)
+    }
+}
+
+/// Stands in for the person, the coordinator and the gate.
+async fn decide(load: Workload) {
+    let mut rng = load.rng("decisions about runs");
+    while load.is_running() {
+        sleep(RETRY_PAUSE).await;
+        if let Some(command) =
+            load.read_state(|it| next_decision(&load.stage.organism, it, &mut rng))
+        {
+            load.propose_until_answered(command).await;
+        }
+    }
+}
+
+fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Option<RawCommand> {
+    if let NextAct::Ready | NextAct::Confirm | NextAct::Judge = state.mission_next_act(MISSION)?
+        && let MissionAct::Send(command) = organism.next_mission_act(state, 0, rng)?
+    {
+        return Some(command);
+    }
+    let digest = state.mission(MISSION)?.path.last()?.landing?;
+    let live = state.intents.get(&digest)?;
+    let id = match &live.stage {
+        IntentStage::Frozen => return organism.decide(state, digest, Basis::Votes, rng),
+        IntentStage::Authorized(permit) => {
+            return Some(RawCommand::Prepare(digest, permit.capability.id()));
+        }
+        IntentStage::InTransaction(id) => *id,
+    };
+    let TransactionStage::Committed(marker, effect) = &state.transactions.get(&id)?.stage else {
+        return Some(RawCommand::Commit(id));
+    };
+    let payload = &live.intent.payload;
+    let claim = build_claim(&payload.resource(), id, marker.marker);
+    Some(match effect {
+        EffectStage::Unclaimed => organism.claim(&claim),
+        _ => organism.report(&claim, marker.marker, payload.land()?.new.clone()),
+    })
+}
+
+fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunActV1> {
+    let answer = ReviewV1 {
+        verdict,
+        summary: LongText::lossy("simulated"),
+        findings: Vec::new(),
+    };
+    Some(RunActV1::Review(
+        run.commit.clone()?,
+        run.packet.as_ref()?.digest(),
+        answer,
+    ))
+}
+
+fn branch() -> GitRef {
+    GitRef {
+        repository: check().repository,
+        reference: Text::lossy(&format!("{CHECKED}work")),
+    }
+}
+
+fn block_check() -> CheckV1 {
+    CheckV1 {
+        name: "part".parse().expect("a name"),
+        ..check()
+    }
+}
+
+fn brief(steps: usize) -> BriefV1 {
+    let subject = |agent| agent_name(agent).parse::<SubjectId>().expect("a name");
+    let mut step = contract(
+        StepPhase::Work,
+        ProofMethod::Landing,
+        branch().reference.as_str(),
+    );
+    step.task_optional = Some(LongText::lossy("simulated"));
+    step.terms.work_optional = Some(Box::new(WorkTermsV1 {
+        branch: branch(),
+        workers: vec![subject(WORKER), subject(FALLBACK)],
+        reviewers: vec![subject(REVIEWER)],
+        checks: vec![check().name],
+        paths: vec![Text::lossy("**")],
+        attempts: 5,
+        cost: 1,
+        time_limit_seconds: 60,
+        capabilities: Vec::new(),
+        hosts: Vec::new(),
+    }));
+    let mut steps = vec![step; steps];
+    steps.push(contract(
+        StepPhase::Acceptance,
+        ProofMethod::Judgement,
+        "report",
+    ));
+    BriefV1 {
+        goal: LongText::lossy("simulated"),
+        steps,
+        agent: subject(PRINCIPAL),
+        contacts: Vec::new(),
+        budget: 100,
+        places: vec![check().repository],
+        supersedes_optional: None,
+    }
+}
