@@ -255,6 +255,7 @@ impl<S: Store> SentinelContext<S> {
             proven_at: freeze.proven_at,
             state_time: state.state_time,
             epochs: state.epochs(),
+            may_lack_reset: state.known.next < state.trust.in_force().epoch_next,
             // The verifiers check evidence. The sentinel fetches none and holds none.
             evidence_held: &Default::default(),
             other_findings: &other_findings,

@@ -68,6 +68,9 @@ pub struct FreezeFacts<'a> {
     pub state_time: u64,
     /// The epochs that the sentinel knows to be in force.
     pub epochs: Epochs,
+    /// Whether a leaf before these epochs still waits for its proof. A reset needs witnesses, so its
+    /// epoch can be proven first.
+    pub may_lack_reset: bool,
     /// The evidence that the sentinel holds. It has computed the digests itself.
     pub evidence_held: &'a BTreeSet<Digest>,
     /// Findings from elsewhere: from policies that the caller evaluates, and from stale signals.

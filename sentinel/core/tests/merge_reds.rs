@@ -68,6 +68,7 @@ impl Bench {
                 constitution: governance.constitution.constitution_epoch,
                 autonomy: governance.epoch.autonomy_epoch,
             },
+            may_lack_reset: false,
             evidence_held: &BTreeSet::new(),
             other_findings: &[],
             tripping: &[],

@@ -169,6 +169,7 @@ impl Bench {
             proven_at: self.world.now(),
             state_time: self.world.now(),
             epochs: self.known_epochs.unwrap_or_else(|| self.epochs()),
+            may_lack_reset: false,
             evidence_held: &BTreeSet::new(),
             other_findings: &[],
             tripping: &[],

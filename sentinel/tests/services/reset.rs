@@ -103,6 +103,35 @@ async fn only_a_proven_reset_reopens_the_scope_that_it_names() {
     wait_until("nothing is held", || holds(&parties, &[])).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn withholds_no_intent_while_the_proof_of_a_reset_is_late() {
+    let mut parties = Parties::new().await;
+    let (_actuator, _) = parties.actuator().await;
+    let rules = rules_that_allow(&["organism:grants"]);
+    let (_sentinel, ready) = parties.sentinel_with_rules(rules).await;
+    wait_until("ready", || async { ready.is_ready() }).await;
+    parties.raise(1, subject("governor")).await.unwrap();
+    wait_until("closed", || closed(&parties, 1)).await;
+    let id = parties.cluster.world(|it| it.commit_change(reset(&[1])));
+    // The sentinel reads nothing until the receipt of the reset is withheld.
+    parties.cluster.set_down(true);
+    parties.cluster.world(|world| {
+        world.ok(redlatch_types::command::RawCommand::Activate(id));
+    });
+    let position = parties.cluster.lock().positions("grounds_reset")[0];
+    let receipts = (1..=5).map(|node| (node, position));
+    parties.cluster.lock().withheld.extend(receipts);
+    parties.cluster.set_down(false);
+    let change = freeze_revocation(&parties);
+    wait_until("the epoch of the reset is known", || async {
+        let silence = parties.evaluate(change).await.unwrap_err();
+        silence.message().contains("was not reset yet")
+    })
+    .await;
+    parties.cluster.lock().withheld.clear();
+    wait_until("green", || says(&parties, change, Verdict::Green)).await;
+}
+
 /// After a restart the sentinel does not know whether the cause is gone. It must get a new reading
 /// first.
 #[tokio::test(flavor = "multi_thread")]

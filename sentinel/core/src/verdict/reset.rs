@@ -28,9 +28,9 @@ const RESET: &str = "reset";
 const STANDING: &str = "standing-reds";
 
 /// The outcome if a RED covers an intent. The intent may name a later epoch than the sentinel
-/// knows. It may then come after the RED's reset, and a final WITHHELD would be wrong.
-fn outcome_if_covered(intent: &SovereignActionIntentV1, epochs: Epochs) -> Outcome {
-    if intent.autonomy_epoch > epochs.autonomy {
+/// has read completely. It may then come after the RED's reset, and a final WITHHELD would be wrong.
+fn outcome_if_covered(intent: &SovereignActionIntentV1, facts: &FreezeFacts<'_>) -> Outcome {
+    if intent.autonomy_epoch > facts.epochs.autonomy || facts.may_lack_reset {
         Outcome::CannotJudge
     } else {
         Outcome::Withholds
@@ -61,7 +61,7 @@ impl Judge {
             let (outcome, text) = self.reset_finding(intent, reset, outbox_status, facts);
             finding(RESET, outcome, &text)
         } else if outbox_status.covers(intent, &[]) {
-            let outcome = outcome_if_covered(intent, facts.epochs);
+            let outcome = outcome_if_covered(intent, facts);
             finding(STANDING, outcome, COVERED_BY_RED)
         } else {
             finding(STANDING, Outcome::Satisfied, "no RED covers the intent")
@@ -81,7 +81,7 @@ impl Judge {
         }
         if outbox_status.covers(intent, &reset.grounds) {
             let text = "a RED covers the reset, but the reset does not name its ground";
-            return (outcome_if_covered(intent, facts.epochs), text.to_owned());
+            return (outcome_if_covered(intent, facts), text.to_owned());
         }
         if let Some(open) = outbox_status.on(&reset.grounds).find(|it| !it.is_over) {
             let text = format!("the stop of RED {} is not complete", open.number);
