@@ -16,7 +16,7 @@ use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::{ClientIdentityV1, DutyKind};
-use redlatch_types::{Digest, SubjectId};
+use redlatch_types::{Canonical, Digest, SubjectId};
 
 /// How long a silent runner keeps its jobs.
 const LEASE: Duration = Duration::from_secs(10);
@@ -98,6 +98,22 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
         })
     });
     checks.chain(missions).collect()
+}
+
+/// The measurements, verdicts and gates of releases that this runner or reviewer may do now.
+pub(crate) fn evidence_jobs(
+    authority: &Authority,
+    subject: &ClientIdentityV1,
+) -> impl Iterator<Item = OpenJob> {
+    authority
+        .evidence_jobs(subject)
+        .into_iter()
+        .map(|job| OpenJob {
+            id: job.id(&subject.subject_id),
+            kind: Kind::Evidence(job.to_canonical()),
+            subject: subject.subject_id.clone(),
+            since: 0,
+        })
 }
 
 impl Dispatch {

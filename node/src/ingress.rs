@@ -33,6 +33,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::Mission,
             CommandKind::AnswerMission,
             CommandKind::RequestCheck,
+            CommandKind::Evidence,
         ],
         Role::Operator => &[
             CommandKind::FreezeIntent,
@@ -44,6 +45,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::Mission,
             CommandKind::AnswerMission,
             CommandKind::RequestCheck,
+            CommandKind::Evidence,
         ],
         Role::Gate => &[
             CommandKind::ClaimEffect,
@@ -59,7 +61,11 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::FinishSafety,
             CommandKind::ProveStopPath,
         ],
-        Role::Runner => &[CommandKind::VerifyMission, CommandKind::ReportCheck],
+        Role::Runner => &[
+            CommandKind::VerifyMission,
+            CommandKind::ReportCheck,
+            CommandKind::Evidence,
+        ],
         Role::Node => &[],
     }
 }
@@ -93,7 +99,7 @@ mod tests {
 
     /// One row per kind, one column per role in the order of `Role::ALL`:
     /// node, verifier, sentinel, actuator, client, gate, operator, runner.
-    const EXPECTED: [(CommandKind, &str); 33] = [
+    const EXPECTED: [(CommandKind, &str); 37] = [
         (CommandKind::Bootstrap, "........"),
         (CommandKind::Tick, "........"),
         (CommandKind::ActivateQuorumKey, ".x......"),
@@ -127,6 +133,10 @@ mod tests {
         (CommandKind::VerifyMission, ".......x"),
         (CommandKind::AnswerMission, "....x.x."),
         (CommandKind::AdvanceRoster, "........"),
+        (CommandKind::RequestCheck, "....x.x."),
+        (CommandKind::ReportCheck, ".......x"),
+        (CommandKind::ReportGate, ".....x.."),
+        (CommandKind::Evidence, "....x.xx"),
     ];
 
     #[test]
@@ -139,7 +149,7 @@ mod tests {
                 cells += 1;
             }
         }
-        assert_eq!(cells, 33 * 8);
+        assert_eq!(cells, CommandKind::ALL.len() * 8);
     }
 
     #[test]

@@ -164,6 +164,16 @@ impl<E: Engine> Authority for AuthorityService<E> {
         checks::checks(&self.0, request.get_ref()).map(Response::new)
     }
 
+    async fn evidence(
+        &self,
+        request: Request<v1::EvidenceRequest>,
+    ) -> Result<Response<v1::EvidenceResponse>, Status> {
+        self.caller(&request, Access::Enrolled)?;
+        governance::evidence(&self.0, request.get_ref())
+            .await
+            .map(Response::new)
+    }
+
     async fn work(
         &self,
         request: Request<v1::WorkRequest>,

@@ -2,7 +2,7 @@
 
 use redlatch_types::Canonical;
 use redlatch_types::event::{Event, Ground};
-use redlatch_types::records::{CallV1, EffectOutcomeV1, RedScope};
+use redlatch_types::records::{CallV1, EffectOutcomeV1, EvidenceActV1, RedScope};
 use redlatch_types::time::rfc3339;
 use serde_json::Value;
 
@@ -205,7 +205,41 @@ fn question_or_answer(event: &Event) -> EventView {
             records: (*count).into(),
             by: origin.subject_id.to_string(),
         },
+        Event::Evidence(act, origin) => {
+            let (about, detail) = evidence_words(act);
+            EventView::Evidence {
+                act: act.word().to_owned(),
+                by: origin.subject_id.to_string(),
+                about,
+                detail,
+            }
+        }
         other => organism_change(other),
+    }
+}
+
+/// What an act about evidence concerns, and what it says.
+fn evidence_words(act: &EvidenceActV1) -> (String, String) {
+    match act {
+        EvidenceActV1::Request(it) => (it.subject_id.to_string(), it.role.to_string()),
+        EvidenceActV1::Measure(it) => {
+            let parts = it
+                .counts
+                .iter()
+                .map(|it| format!("cases {}, errors {}", it.cases, it.errors));
+            (
+                it.cohort.subject_id.to_string(),
+                Vec::from_iter(parts).join("; "),
+            )
+        }
+        EvidenceActV1::MarkWrong(intent, _, reason) => (intent.to_string(), reason.to_string()),
+        EvidenceActV1::Seal(intent, seal) => (intent.to_string(), seal.to_string()),
+        EvidenceActV1::Reveal(intent, it, _) => (intent.to_string(), it.verdict.to_string()),
+        EvidenceActV1::Gate(mission, it) => (
+            mission.id().to_string(),
+            format!("{} {}", it.gate_id, it.verdict_and_findings.verdict),
+        ),
+        EvidenceActV1::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
     }
 }
 

@@ -32,6 +32,7 @@ pub mod duty;
 pub mod effect;
 pub mod environment;
 pub mod escape;
+mod evidence;
 mod failure;
 mod follow_up;
 pub mod git;

@@ -70,6 +70,7 @@ impl Sentinel {
             name: self.signal.to_string(),
             lowest: value,
             highest: value,
+            ..v1::Reading::default()
         };
         let request = v1::ReportRequest {
             readings: vec![reading],

@@ -6,7 +6,7 @@ use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_proto::v1;
 use redlatch_types::limits::FORGE_LEVEL;
-use redlatch_types::records::{ActionPayload, CommitMarkerV1, GateReportV1};
+use redlatch_types::records::{CommitMarkerV1, GateReportV1, SovereignActionIntentV1};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 
 /// Most landings, drifts or unsettled pushes in one answer.
@@ -20,9 +20,10 @@ pub fn work(
     repository: &Name,
     request: &v1::GateWorkRequest,
 ) -> v1::GateWorkResponse {
-    let open = |is_wanted: fn(&ActionPayload) -> bool| {
-        let of_realm = open_effects(authority)
-            .filter(|(it, ..)| is_wanted(it) && it.resource().realm() == repository.as_str());
+    let open = |is_wanted: fn(&SovereignActionIntentV1) -> bool| {
+        let of_realm = open_effects(authority).filter(|(it, ..)| {
+            is_wanted(it) && it.payload.resource().realm() == repository.as_str()
+        });
         let mut effects: Vec<_> = of_realm.collect();
         effects.sort_by_key(|(_, marker, _)| marker.marker);
         let listed = effects.into_iter().take(LISTED_MAX);
@@ -60,8 +61,9 @@ pub fn work(
         .filter(|it| it.feature_level >= FORGE_LEVEL)
         .map(|it| it.constitution.protection_of(repository));
     v1::GateWorkResponse {
-        landings: open(|it| it.land().is_some()),
-        calls: open(|it| it.call().is_some()),
+        landings: open(|it| it.payload.land().is_some()),
+        calls: open(|it| it.payload.call().is_some()),
+        promotions: open(|it| it.promoted_manifest().is_some()),
         heads: heads.take(REFS_MAX).collect(),
         unneeded: request
             .stored
@@ -82,7 +84,7 @@ pub fn work(
 /// The committed effects that a gate can claim or has claimed, each with whether it has.
 fn open_effects(
     authority: &Authority,
-) -> impl Iterator<Item = (&ActionPayload, &CommitMarkerV1, bool)> {
+) -> impl Iterator<Item = (&SovereignActionIntentV1, &CommitMarkerV1, bool)> {
     authority.unfinished_intents().filter_map(|(_, live)| {
         let IntentStage::InTransaction(id) = &live.stage else {
             return None;
@@ -94,7 +96,7 @@ fn open_effects(
         let is_claimed = matches!(effect, EffectStage::Claimed(..));
         let is_due = *effect == EffectStage::Unclaimed
             && authority.clock.state_time < marker.effect_deadline;
-        (is_claimed || is_due).then_some((&live.intent.payload, &**marker, is_claimed))
+        (is_claimed || is_due).then_some((&live.intent, &**marker, is_claimed))
     })
 }
 
@@ -128,7 +130,7 @@ fn needed(authority: &Authority) -> BTreeSet<Digest> {
 /// The landings that a gate has claimed and not reported, for people.
 pub fn unsettled(authority: &Authority) -> Vec<String> {
     let claimed = open_effects(authority)
-        .filter_map(|(it, marker, is_claimed)| is_claimed.then_some((it.land()?, marker)));
+        .filter_map(|(it, marker, is_claimed)| is_claimed.then_some((it.payload.land()?, marker)));
     let texts = claimed.map(|(land, marker)| {
         format!(
             "{} of {} may still move to {}: intent {}",

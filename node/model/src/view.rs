@@ -18,7 +18,8 @@ use redlatch_types::records::{
     ScopeState, SovereignActionIntentV1, StatusV1,
 };
 use redlatch_types::{
-    Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, Refusal, SubjectId,
+    Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, NotCanonical,
+    Refusal, SubjectId,
 };
 
 /// Most rollbacks in one answer, as `authority.proto` says.
@@ -441,6 +442,10 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
             .map(|it| v1::GrantInForce {
                 grant: it.grant.to_canonical(),
                 committed: it.committed,
+                canary: it
+                    .canary_optional
+                    .filter(|it| !it.has_ended(authority.clock.state_time))
+                    .map(|it| it.to_canonical()),
                 committed_today: it.committed_today(authority.clock.state_time),
             })
             .collect(),
@@ -450,6 +455,45 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
         root_acts: governance.root_acts,
         outbox_root: authority.outbox.root.map(|root| root.0.to_vec()),
         repositories: repositories.map(|it| it.to_canonical()).collect(),
+    })
+}
+
+/// The evidence that an action needs and lacks, and the release candidates.
+///
+/// # Errors
+/// [`NotCanonical`] if the request has no readable action.
+pub fn evidence(
+    authority: &Authority,
+    request: &v1::EvidenceRequest,
+) -> Result<v1::EvidenceResponse, NotCanonical> {
+    let payload = request
+        .payload
+        .as_deref()
+        .map(ActionPayload::from_canonical)
+        .transpose()?;
+    let cohorts = Vec::from_iter(
+        payload
+            .iter()
+            .flat_map(|it| authority.cohorts_for(it, request.by_persons)),
+    );
+    let missing = payload.and_then(|it| authority.evidence_for(&it, request.by_persons).err());
+    let measurings = cohorts
+        .iter()
+        .filter_map(|it| authority.evidence.measurings.get(&it.digest()));
+    let candidates = authority
+        .evidence
+        .candidates
+        .values()
+        .filter(|_| request.with_candidates);
+    Ok(v1::EvidenceResponse {
+        cohorts: cohorts.iter().map(Canonical::to_canonical).collect(),
+        measurings: measurings.map(Canonical::to_canonical).collect(),
+        refusal: missing
+            .as_ref()
+            .map_or("", |it| it.refusal().code())
+            .to_owned(),
+        missing: missing.map(|it| it.to_string()).unwrap_or_default(),
+        candidates: candidates.map(Canonical::to_canonical).collect(),
     })
 }
 

@@ -163,7 +163,7 @@ impl Worker for ClientWorker {
             let result = match job {
                 Kind::Check(key) => self.check(key).await,
                 Kind::Mission(number) => self.mission(MissionNumber(number)).await,
-                Kind::Duty(_) => {
+                Kind::Duty(_) | Kind::Evidence(_) => {
                     return Err("a runner of checks is no worker or reviewer".to_owned());
                 }
             };

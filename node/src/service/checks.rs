@@ -16,7 +16,7 @@ use tonic::Status;
 
 use super::{NodeContext, digest};
 use crate::answer;
-use crate::dispatch::{Dispatch, open_jobs, try_id};
+use crate::dispatch::{Dispatch, evidence_jobs, open_jobs, try_id};
 
 /// Most results of one commit that are read.
 const RESULTS_MAX: usize = 128;
@@ -155,11 +155,12 @@ pub(super) fn work<E: Engine>(
             .as_ref()?
             .enrolled(&caller.name.parse().ok()?)?;
         let (name, mut dispatch) = (&subject.subject_id, context.dispatch());
-        let open = match (caller.role, subject.actor_kind, &request.announcement) {
+        let mut open = match (caller.role, subject.actor_kind, &request.announcement) {
             (Role::Runner, _, None) => open_jobs(authority, subject),
             (Role::Client, ActorKind::Agent, Some(_)) => dispatch.open_duties(authority, name, now),
             _ => return None,
         };
+        open.extend(evidence_jobs(authority, subject));
         Some(dispatch.answer(name, instance, request, &open, now))
     });
     answer.ok_or_else(|| {

@@ -31,6 +31,18 @@ pub(super) async fn governance<E: Engine>(
     in_force.ok_or_else(no_genesis)
 }
 
+/// The evidence that an action needs and lacks, and the release candidates.
+pub(super) async fn evidence<E: Engine>(
+    context: &NodeContext<E>,
+    request: &v1::EvidenceRequest,
+) -> Result<v1::EvidenceResponse, Status> {
+    read::read_point(context).await?;
+    let answer = context
+        .raft
+        .read(|state| view::evidence(&state.authority, request));
+    answer.map_err(|fault| NoAnswer::Invalid.status(format!("cannot read the action: {fault}")))
+}
+
 fn no_genesis() -> Status {
     NoAnswer::Unavailable.status("the journal has no genesis yet; try again later")
 }

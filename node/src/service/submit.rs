@@ -142,6 +142,7 @@ fn origin(command: &Command) -> Option<(SubjectId, EventId)> {
         Command::Withdraw(withdraw) => withdraw.envelope.record(),
         Command::OpenChallenge(request) => request.envelope.record(),
         Command::Mission(command) => command.envelope.record(),
+        Command::Evidence(act) => act.envelope.record(),
         Command::RequestCheck(request) => request.envelope.record(),
         _ => return None,
     };
@@ -179,6 +180,7 @@ fn first_outcome(event: &Event) -> Option<Accepted> {
         Event::ChallengeIssued(id, ..) => Some(Accepted::ChallengeIssued(*id)),
         Event::Mission(event) => Some(Accepted::Mission(event.mission, event.head)),
         Event::CheckRequested(job, _) => Some(Accepted::CheckRequested(job.request.job_id())),
+        Event::Evidence(_, origin) => Some(Accepted::Evidence(origin.payload_digest)),
         Event::MissionsRecorded(count, _) => Some(Accepted::MissionsRecorded(*count)),
         _ => None,
     }

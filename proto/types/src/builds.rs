@@ -3,7 +3,8 @@
 
 use crate::bytes::Digest;
 use crate::ids::Name;
-use crate::records::{AddedPinV1, PinnedParty, RosterV1};
+use crate::pins::any_build;
+use crate::records::{AddedPinV1, BuildsV1, PinnedParty, RosterV1, RosterVerifier};
 
 /// Most builds on one list.
 pub const BUILDS_MAX: usize = 1_024;
@@ -34,6 +35,59 @@ pub fn print(mut builds: Vec<Digest>) -> String {
     builds.sort();
     builds.dedup();
     builds.iter().map(|it| format!("{it}\n")).collect()
+}
+
+/// How the build of a node or verifier compares with the roster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Listing {
+    /// The roster has no list.
+    NoList,
+    /// The build is in its list.
+    Listed,
+    /// The build is not in its list.
+    Unlisted,
+    /// The roster has only the digest of a list, and that list is not this build alone.
+    Unknown,
+}
+
+impl Listing {
+    fn of(list: &[Digest], build: &Digest) -> Listing {
+        match list {
+            [] => Listing::NoList,
+            _ if list.contains(build) => Listing::Listed,
+            _ => Listing::Unlisted,
+        }
+    }
+}
+
+impl BuildsV1 {
+    /// Whether there is no list, as in every roster below feature level 9.
+    pub fn is_empty(&self) -> bool {
+        self.nodes.is_empty() && self.verifiers.is_empty()
+    }
+
+    /// Whether both lists are ascending and short enough.
+    pub fn is_valid(&self) -> bool {
+        [&self.nodes, &self.verifiers]
+            .iter()
+            .all(|it| it.len() <= BUILDS_MAX && it.is_sorted_by(|a, b| a < b))
+    }
+
+    /// Compares the build of a node.
+    pub fn of_node(&self, build: &Digest) -> Listing {
+        Listing::of(&self.nodes, build)
+    }
+
+    /// Compares the build of a verifier. Without a list here, the digest in its seat counts.
+    pub fn of_verifier(&self, seat: &RosterVerifier, build: &Digest) -> Listing {
+        if !self.verifiers.is_empty() || seat.builds_digest == any_build() {
+            Listing::of(&self.verifiers, build)
+        } else if seat.builds_digest == Digest::of(print(vec![*build]).as_bytes()) {
+            Listing::Listed
+        } else {
+            Listing::Unknown
+        }
+    }
 }
 
 impl AddedPinV1 {

@@ -150,9 +150,12 @@ commands! {
     /// Record the result of a named check. Contains the gate receipt that a runner signed.
     #[n(35)]
     ReportCheck(#[n(0)] Envelope),
-/// Record what a gate has seen of its repository. Contains its signed report.
-#[n(36)]
-ReportGate(#[n(0)] Envelope),
+    /// Record what a gate has seen of its repository. Contains its signed report.
+    #[n(36)]
+    ReportGate(#[n(0)] Envelope),
+    /// Record evidence, or ask for it. Contains the signed envelope and the act's canonical bytes.
+    #[n(37)]
+    Evidence(#[n(0)] Envelope, #[n(1)] Bytes),
 }
 
 /// The first byte of an enum in canonical CBOR: an array of two, which begins with the variant's

@@ -18,12 +18,12 @@ use crate::ids::{
 use crate::records::{
     AbortReason, AdmissionV1, AuthorityDecisionV1, AutonomyActivationReceiptV1,
     AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, CheckJobV1,
-    ClientIdentityV1, CommitMarkerV1, ConstitutionV1, GateReceiptV1, GateReportV1, GenesisV1,
-    HumanApprovalV1, HumanDecisionV1, HumanDeclineV1, HumanKeyV1, LandPayload, MissionEventV1,
-    OutcomeKind, OwnerChallengeV1, PolicyDecisionV1, PositiveAuthorityTransactionV1, RecoveryV1,
-    RedLatchReceiptV1, RedScope, RepositoryV1, RollbackOrderV1, RootActV1, RosterV1,
-    SafetyActionIntentV1, SafetyCapabilityV1, SafetyMarkerV1, SealSheetV1, SovereignActionIntentV1,
-    Text,
+    ClientIdentityV1, CommitMarkerV1, ConstitutionV1, EvidenceActV1, GateReceiptV1, GateReportV1,
+    GenesisV1, HumanApprovalV1, HumanDecisionV1, HumanDeclineV1, HumanKeyV1, LandPayload,
+    MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1,
+    PositiveAuthorityTransactionV1, RecoveryV1, RedLatchReceiptV1, RedScope, RepositoryV1,
+    RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1, SafetyCapabilityV1, SafetyMarkerV1,
+    SealSheetV1, SovereignActionIntentV1, Text,
 };
 use crate::refusal::Refusal;
 use crate::sign::Envelope;
@@ -353,6 +353,9 @@ pub enum Event {
     /// Persons have accepted that a ref has moved without its gate.
     #[n(52)]
     HeadAdopted(#[n(0)] Box<LandPayload>),
+    /// A client has recorded evidence, or has asked for it.
+    #[n(53)]
+    Evidence(#[n(0)] Box<EvidenceActV1>, #[n(1)] Box<Origination>),
 }
 
 /// Body of [`Event::Authorized`].
@@ -515,6 +518,7 @@ impl Event {
             Event::CheckReported(..) => "check_reported",
             Event::GateReported(..) => "gate_reported",
             Event::HeadAdopted(..) => "head_adopted",
+            Event::Evidence(..) => "evidence",
         }
     }
 
@@ -607,6 +611,7 @@ impl Event {
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
             | Event::GateReported(..)
+            | Event::Evidence(..)
             | Event::MissionsRecorded(..) => SigningClass::Record,
         }
     }
@@ -692,6 +697,7 @@ impl Event {
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
             | Event::GateReported(..)
+            | Event::Evidence(..)
             | Event::MissionsRecorded(..) => return None,
         })
     }

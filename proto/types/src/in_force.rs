@@ -331,7 +331,7 @@ impl InForceV1 {
         if pinned(roster) != pinned(&self.roster) {
             return Err(NotApplied::OtherPins);
         }
-        if roster.nodes == self.roster.nodes {
+        if roster.nodes == self.roster.nodes && roster.builds == self.roster.builds {
             // The nodes are the same, so the verifiers have changed, perhaps to the same four. They
             // need a new key in any case. The old key therefore ends here, even if someone
             // withholds the event that voided it.

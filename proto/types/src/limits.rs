@@ -214,3 +214,29 @@ pub const CALL_PARAMETERS_MAX: usize = 32;
 pub const CALL_INPUT_BYTES_MAX: u64 = 64 << 20;
 /// Most moved refs in the report of a gate.
 pub const MOVED_REFS_MAX: usize = 32;
+
+/// From this feature level on, a constitution can have an evidence rule, a mission can be a release, and a roster can
+/// list builds.
+pub const EVIDENCE_LEVEL: u64 = 9;
+/// Most cases that lower the bound of an error rate.
+pub const CASES_MAX: u64 = 10_000_000;
+/// How many of an agent's latest actions decide about its demotion, or twice the cases of the spec if that is more.
+pub const RECENT_ACTIONS: u64 = 200;
+/// Each duration of an evidence rule, in seconds.
+pub const EVIDENCE_SECONDS_MAX: u64 = 28 * 24 * 60 * 60;
+/// Cohorts with a measurement or a request that has not expired.
+pub const MEASUREMENTS_MAX: usize = 1_024;
+/// Actions times sets of resources in one cohort.
+pub const COHORT_PARTS_MAX: usize = 16;
+/// Sealed verdicts of one reviewer that are not shown yet.
+pub const SEALS_PER_REVIEWER_MAX: usize = 256;
+/// How long a verdict can be shown after its intent has expired.
+pub const SEAL_TTL_MS: u64 = 7 * DAY_MS;
+/// Releases in an evidence rule. The journal keeps the latest candidate of as many.
+pub const RELEASES_MAX: usize = 8;
+/// Gates or files of one release.
+pub const RELEASE_LISTED_MAX: usize = 64;
+/// Bytes of the terms of one release.
+pub const RELEASE_TERMS_BYTES_MAX: usize = 8 * 1_024;
+/// Bytes of all files of one candidate.
+pub const RELEASE_BYTES_MAX: u64 = 8 << 30;

@@ -198,6 +198,9 @@ refusals! {
     51 CheckMissing "check_missing"
         "A check that the constitution requires has not passed on this commit and base."
         "Run redlatch land, which requests the checks; `redlatch check show` lists their results.";
+    52 NotMeasured "not_measured"
+        "The evidence that the constitution's rule requires is missing, too weak or no longer valid."
+        "`redlatch autonomy` shows what is missing; a release needs `redlatch release new`.";
 }
 
 impl fmt::Display for Refusal {

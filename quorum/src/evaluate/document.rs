@@ -30,6 +30,9 @@ macro_rules! fields {
     }};
 }
 
+// It uses the macro above.
+mod evidence;
+
 /// The document for a case. Evaluators may add members.
 pub(super) fn of(case: &Case) -> Map<String, Value> {
     let members = [
@@ -151,6 +154,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
             waived_checks: list(text),
             redefined_checks: list(text),
             blocks: list(block_receipt),
+            measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
             pull_request_optional: optional(pull_request),
         }
     )
@@ -206,6 +210,7 @@ fn payload(it: &ActionPayload) -> Value {
         },
         ActionPayload::SubjectChange(it) => subject_change(it),
         ActionPayload::BlockChange(it) => block_change(it),
+        ActionPayload::EvidenceChange(it) => evidence::change(it.as_deref()),
         ActionPayload::KeyChange(it) => match &**it {
             KeyPayload::Enrol(it) => json!({ "enrol": human_key(it) }),
             KeyPayload::Rotate(old, it) => {
@@ -350,6 +355,7 @@ fn constitution(it: &ConstitutionV1) -> Value {
             protections: list(protection),
             reserved_resources: list(scope),
             blocks: list(block),
+            evidence_optional: optional(|it: &Box<_>| evidence::rule(it)),
         }
     )
 }
@@ -409,8 +415,11 @@ fn block_change(it: &BlockPayload) -> Value {
     }
 }
 
+fn branch(it: &GitRef) -> Value {
+    json!({ "repository": text(&it.repository), "reference": text(&it.reference) })
+}
+
 fn block(it: &BlockV1) -> Value {
-    let branch = |it: &GitRef| json!({ "repository": text(&it.repository), "reference": text(&it.reference) });
     fields!(
         it,
         BlockV1 {
@@ -420,6 +429,7 @@ fn block(it: &BlockV1) -> Value {
             checks: list(check),
             boundary_version: text,
             contract_version: text,
+            risk_optional: optional(text),
         }
     )
 }
@@ -701,6 +711,7 @@ fn roster_change(it: &RosterPayload) -> Value {
         RosterPayload::Join(it) => json!({ "join": node(it) }),
         RosterPayload::Promote(it) => json!({ "promote": { "node_id": text(it) } }),
         RosterPayload::Remove(it) => json!({ "remove": { "node_id": text(it) } }),
+        RosterPayload::Builds(it) => json!({ "builds": evidence::builds(it) }),
         RosterPayload::Readmit(node, it) => {
             json!({ "readmit": { "node_id": text(node), "admission": admission(it) } })
         }

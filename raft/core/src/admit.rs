@@ -11,12 +11,12 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1,
-    CheckRequestV1, ClockReadingV1, EffectClaimV1, EffectOutcomeV1, FeatureSupportV1,
-    GateReceiptV1, GateReportV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1,
-    MissionAnswerV1, MissionCommandV1, MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1,
-    ReadbackV1, RejoinV1, RootActV1, RosterV1, RunnerEvidence, SafetyActionIntentV1,
-    SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1, TestPulseV1, Text,
-    VoteV1, WithdrawalV1,
+    CheckRequestV1, ClockReadingV1, EffectClaimV1, EffectOutcomeV1, EvidenceActV1,
+    FeatureSupportV1, GateReceiptV1, GateReportV1, GenesisV1, HumanApprovalV1, HumanDeclineV1,
+    KeyConfirmationV1, MissionAnswerV1, MissionCommandV1, MissionReadingV1, OutboxAckV1,
+    ProposalV1, PulseHeardV1, ReadbackV1, RejoinV1, RootActV1, RosterV1, RunnerEvidence,
+    SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1, SentinelVerdictV1,
+    TestPulseV1, Text, VoteV1, WithdrawalV1,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
@@ -101,6 +101,8 @@ pub enum Command {
     ReportCheck(Box<Signed<GateReceiptV1>>),
     /// A gate says what it has seen of its repository.
     ReportGate(Box<Signed<GateReportV1>>),
+    /// Records evidence, or asks for it.
+    Evidence(Box<ClientCommand<EvidenceActV1>>),
 }
 
 /// A client's command: its signed envelope and the payload that the envelope names.
@@ -340,6 +342,7 @@ impl Command {
             | Command::Mission(..)
             | Command::VerifyMission(..)
             | Command::RequestCheck(..)
+            | Command::Evidence(..)
             | Command::ReportCheck(..)
             | Command::ReportGate(..)
             | Command::AnswerMission(..) => false,
@@ -355,6 +358,7 @@ impl Command {
             Command::OpenChallenge(c) => Some(&c.envelope),
             Command::Mission(c) => Some(&c.envelope),
             Command::RequestCheck(c) => Some(&c.envelope),
+            Command::Evidence(c) => Some(&c.envelope),
             Command::Bootstrap(..)
             | Command::Tick(..)
             | Command::ActivateQuorumKey(..)
@@ -464,12 +468,11 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::RecordDecline(decline) => {
             Command::RecordDecline(Box::new(SignedDecline::check(*decline)?))
         }
-        RawCommand::Mission(envelope, payload) => {
-            Command::Mission(Box::new(open_client_command(&envelope, payload)?))
-        }
+        RawCommand::Mission(it, act) => Command::Mission(open_client_command(&it, act)?.into()),
         RawCommand::RequestCheck(envelope, payload) => {
             Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
         }
+        RawCommand::Evidence(it, act) => Command::Evidence(open_client_command(&it, act)?.into()),
         RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
         RawCommand::ReportGate(report) => Command::ReportGate(Box::new(open(&report)?)),
         RawCommand::VerifyMission(it) => Command::VerifyMission(Box::new(open_reading(*it)?)),

@@ -24,6 +24,7 @@ use redlatch_types::{
 };
 
 use crate::checks::{CheckJob, KeptReceipt};
+use crate::evidence::{Canary, Evidence};
 use crate::intent_index::{IntentIndex, is_open};
 use crate::mission::Missions;
 use crate::planted::Bug;
@@ -102,6 +103,10 @@ pub struct Authority {
     #[n(20)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub block_receipts: BTreeMap<(Name, Name), KeptReceipt>,
+    /// Measurements, sealed verdicts and release candidates. Not encoded if empty.
+    #[n(21)]
+    #[cbor(skip_if = "Evidence::is_empty")]
+    pub evidence: Evidence,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,
@@ -201,6 +206,9 @@ pub struct Grant {
     /// grant with a daily budget.
     #[n(2)]
     pub today_optional: Option<(u64, u64)>,
+    /// Its allowance after it has risen under an evidence rule.
+    #[n(3)]
+    pub canary_optional: Option<Canary>,
 }
 
 impl Grant {
@@ -212,6 +220,12 @@ impl Grant {
 
     /// How many more actions may be committed at state time `now`.
     pub fn left(&self, now: u64) -> u64 {
+        let allowance = self.canary_optional.map_or(u64::MAX, |it| it.left(now));
+        self.budget_left(now).min(allowance)
+    }
+
+    /// The same without the canary.
+    pub(crate) fn budget_left(&self, now: u64) -> u64 {
         self.grant.left(self.committed, self.committed_today(now))
     }
 }

@@ -141,6 +141,7 @@ fn terms(parties: Parties, feature_level: u64) -> Terms {
             verifiers: parties.verifiers,
             sentinel: parties.sentinel,
             actuator: parties.actuator,
+            builds: Default::default(),
         },
         subjects,
         human_attestation_classes: AttestationClass::ALL.to_vec(),

@@ -24,11 +24,12 @@ use crate::authority::{
     Intent, IntentStage, Latch, LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer,
     Resource, Rollback, Transaction, TransactionStage,
 };
-use crate::{checks, gates, intent_index, mission};
+use crate::{checks, evidence, gates, intent_index, mission};
 
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
     intent_index::refresh(state);
+    evidence::follow(state, event);
     match event {
         Event::Bootstrapped(genesis, _) => genesis_accepted(state, genesis),
         Event::Ticked(number, time, _) => ticked(state, *number, *time),
@@ -42,6 +43,7 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::CheckReported(runner, it, envelope) => checks::reported(state, runner, it, envelope),
         Event::GateReported(report, _) => gates::reported(state, report),
         Event::HeadAdopted(moved) => gates::adopted(state, moved),
+        Event::Evidence(act, origin) => _ = evidence::recorded(state, act, origin),
 
         // Answers of persons.
         Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
@@ -176,6 +178,9 @@ fn committed(state: &mut Authority, marker: &CommitMarkerV1) {
         && let Some(grant) = grant.and_then(|id| governance.grants.get_mut(&id))
     {
         grant.committed += 1;
+        if let Some(canary) = &mut grant.canary_optional {
+            canary.spend(marker.committed_at);
+        }
         if grant.grant.daily_budget_optional.is_some() {
             let now = marker.committed_at;
             grant.today_optional = Some((now / DAY_MS, grant.committed_today(now) + 1));
@@ -351,6 +356,7 @@ fn grant_given(governance: &mut Governance, replaced: Option<GrantId>, grant: &A
     let stored = Grant {
         grant: grant.clone(),
         committed: replaced.as_ref().map_or(0, |stored| stored.committed),
+        canary_optional: evidence::Canary::of(governance, replaced.as_ref(), grant),
         today_optional: replaced.and_then(|stored| stored.today_optional),
     };
     governance.grants.insert(grant.id(), stored);
@@ -402,6 +408,7 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
                     grant: g.clone(),
                     committed: 0,
                     today_optional: None,
+                    canary_optional: None,
                 };
                 (g.id(), stored)
             })

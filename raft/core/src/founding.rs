@@ -139,6 +139,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         checks: terms.checks.clone(),
         protections: terms.protections.clone(),
         reserved_resources: Vec::new(),
+        evidence_optional: None,
         blocks: Vec::new(),
     }
 }

@@ -4,11 +4,12 @@
 
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{
-    GateReceiptV1, MissionBasis, MissionChange, MissionEventV1, SovereignActionIntentV1,
+    EvidenceActV1, GateReceiptV1, MissionBasis, MissionChange, MissionEventV1,
+    SovereignActionIntentV1,
 };
 use redlatch_types::{
     CapabilityId, Digest, Envelope, EventId, IntentDigest, LatchNumber, MarkerNumber,
-    MissionNumber, SubjectId, TickNumber, TransactionId,
+    MissionNumber, Name, SubjectId, TickNumber, TransactionId,
 };
 
 /// A key under which a leaf can be found.
@@ -59,6 +60,12 @@ pub enum IndexKey {
 
     /// A result of a named check, by the digest of its candidate and of the receipt.
     CheckResult(Digest, Digest),
+    /// The last result of a gate of this mission's release.
+    ReleaseGate(MissionNumber, Name),
+    /// The last verdict of a reviewer on this mission's release.
+    ReleaseReview(MissionNumber, SubjectId),
+    /// The last mark that an action was wrong.
+    MarkedWrong(IntentDigest),
 }
 
 impl IndexKey {
@@ -92,6 +99,13 @@ impl IndexKey {
             IndexKey::Decline(intent, person) => (21, [intent.0.0, person.0].concat()),
 
             IndexKey::CheckResult(candidate, receipt) => (22, [candidate.0, receipt.0].concat()),
+            IndexKey::ReleaseGate(n, it) => {
+                (23, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat())
+            }
+            IndexKey::ReleaseReview(n, it) => {
+                (24, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat())
+            }
+            IndexKey::MarkedWrong(d) => (25, d.0.0.to_vec()),
         };
         let mut bytes = vec![tag];
         bytes.extend(rest);
@@ -136,6 +150,7 @@ impl IndexKey {
             Event::CheckRequested(_, o) => vec![origin(o)],
             Event::CheckReported(_, receipt, envelope) => vec![of_result(receipt, envelope)],
             Event::Mission(event) => of_mission(event),
+            Event::Evidence(act, o) => of_evidence(act, o),
             Event::Activated(id, ..) => vec![IndexKey::Effect(*id), IndexKey::Activated(*id)],
             Event::RootActed(act, ..) => vec![IndexKey::RootAct(act.number)],
             Event::QuorumKeyActivated(..)
@@ -203,4 +218,19 @@ fn of_freeze(
 
 fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
     vec![IndexKey::Committed(id), IndexKey::Marker(marker)]
+}
+
+fn of_evidence(act: &EvidenceActV1, by: &Origination) -> Vec<IndexKey> {
+    let own = match act {
+        EvidenceActV1::Gate(mission, it) => IndexKey::ReleaseGate(*mission, it.gate_id.clone()),
+        EvidenceActV1::Review(mission, ..) => {
+            IndexKey::ReleaseReview(*mission, by.subject_id.clone())
+        }
+        EvidenceActV1::MarkWrong(intent, ..) => IndexKey::MarkedWrong(*intent),
+        EvidenceActV1::Request(_)
+        | EvidenceActV1::Measure(_)
+        | EvidenceActV1::Seal(..)
+        | EvidenceActV1::Reveal(..) => return vec![origin(by)],
+    };
+    vec![origin(by), own]
 }

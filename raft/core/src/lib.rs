@@ -38,6 +38,7 @@ pub mod authority;
 pub mod checks;
 pub mod decide;
 pub mod development;
+pub mod evidence;
 pub mod evolve;
 pub mod founding;
 mod gates;

@@ -276,5 +276,81 @@ redlatch_types::planted_bugs! {
         StaleReceiptIsFresh,
         /// An amendment, which the quorum may decide, changes the blocks.
         AmendmentChangesBlocks,
+        /// A grant rises under an evidence rule without a measurement.
+        PromotedUnmeasured,
+        /// A grant that acts alone is renewed or restored without a measurement.
+        RestoredUnmeasured,
+        /// The cases of a grant's holder count for its delegates.
+        DelegatesUnmeasured,
+        /// A mode rises under an evidence rule without a measurement.
+        ModeUnmeasured,
+        /// A higher mode does not wait for its delay.
+        ModeUndelayed,
+        /// A lower mode or tier waits for a committed change.
+        LoweringWaits,
+        /// An amendment, which the quorum may decide, changes the evidence rule.
+        AmendmentChangesEvidence,
+        /// The measurement of another subject or resource counts.
+        AnyCohortCounts,
+        /// A measurement counts although it does not meet the spec.
+        AnyCountsPass,
+        /// A measurement answers another request than the last one.
+        AnyRangeMeasured,
+        /// An unlisted runner measures, or one person measures twice.
+        AnybodyMeasures,
+        /// A measurement counts without a second one that agrees.
+        OneRunnerSuffices,
+        /// A measurement counts after its expiry.
+        MeasurementNeverEnds,
+        /// An error leaves earlier measurements and the canary as they are.
+        LateErrorHidden,
+        /// Only the freeze looks at the evidence.
+        EvidenceCheckedOnce,
+        /// Cases from before a spec count for it.
+        SpecFollowsCases,
+        /// Cases from before a demotion count.
+        DemotionKeepsCases,
+        /// Each landing of one commit is a case.
+        CommitCountsTwice,
+        /// A landing is a case before its reversal window has ended.
+        WindowIgnored,
+        /// An agent marks a landing as wrong.
+        AnybodyMarks,
+        /// A grant that has risen has its whole budget at once.
+        CanarySkipped,
+        /// A worker below A2 gets another attempt without a person.
+        RetriesBelowA2,
+        /// A verdict is sealed after a person has answered.
+        VerdictSealedLate,
+        /// A verdict that persons could read is a case.
+        VerdictShownEarly,
+        /// A reviewer shows another verdict than it has sealed.
+        AnyVerdictOpens,
+        /// A reviewer hides an error by never showing its verdict.
+        UnopenedSealFlatters,
+        /// FULL_AUTONOMY and its releases need no calibrated reviewer.
+        ReviewerUncalibrated,
+        /// Evidence counts after a stop or revocation of its signer.
+        StoppedSignerCounts,
+        /// An effect changes a channel without the mission of a release.
+        ReleaseWithoutManifest,
+        /// A release has other terms than the evidence rule.
+        ReleasePicksItsGates,
+        /// A receipt or review of another candidate counts.
+        OtherCandidateCounts,
+        /// A gate passes on other files than those of the manifest.
+        OtherBytesTested,
+        /// A promotion names another digest than that of the tested manifest.
+        OtherBytesPromoted,
+        /// An unlisted party or an author checks or reviews a release.
+        AnybodyAttests,
+        /// A release is promoted although a required gate has not passed.
+        ReleaseUngated,
+        /// A release is promoted without a review.
+        SilenceApproves,
+        /// A release reaches stable without canary.
+        StableBeforeCanary,
+        /// The final gate is claimed over gates that have not run, or before the ratification.
+        FinalGateClaimedEarly,
     }
 }

@@ -293,6 +293,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
         Event::CheckRequested(_, by) => client_command(RawCommand::RequestCheck, by),
+        Event::Evidence(_, by) => client_command(RawCommand::Evidence, by),
         Event::CheckReported(_, _, receipt) => RawCommand::ReportCheck(receipt.clone()),
         Event::GateReported(_, report) => RawCommand::ReportGate(report.clone()),
         Event::MissionsRecorded(_, by) => client_command(RawCommand::Mission, by),

@@ -198,14 +198,19 @@ impl State {
     /// [`NotCanonical`] if the bytes are not an event. The state is then unchanged.
     pub fn replay(&mut self, leaf: &[u8]) -> Result<Event, NotCanonical> {
         let event = Event::from_canonical(leaf)?;
-        evolve(&mut self.authority, &event);
+        self.replay_event(&event, leaf);
+        Ok(event)
+    }
+
+    /// Applies a stored leaf that is decoded already.
+    pub(crate) fn replay_event(&mut self, event: &Event, leaf: &[u8]) {
+        evolve(&mut self.authority, event);
         // Leaves do not show where an entry ends. The steps of an entry matter only within that
         // entry.
         self.authority.stepped.clear();
         self.log
             .frontier
             .append(merkle::leaf_hash(leaf), &mut Vec::new());
-        Ok(event)
     }
 
     /// The head of the tree as it is now.

@@ -30,6 +30,7 @@ fn block() -> BlockV1 {
         checks: vec![audit()],
         boundary_version: 1,
         contract_version: 1,
+        risk_optional: None,
     }
 }
 

@@ -125,6 +125,9 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
         RawCommand::RequestCheck(_, payload) => {
             RawCommand::RequestCheck(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
         }
+        RawCommand::Evidence(_, payload) => {
+            RawCommand::Evidence(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
+        }
         RawCommand::ReportCheck(_) => {
             RawCommand::ReportCheck(sealed_empty::<GateReceiptV1>(world, GATE))
         }

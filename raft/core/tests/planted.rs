@@ -288,6 +288,13 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         Bug::StaleHeadAccepted => &["M1-I27"],
         Bug::MandateUnchecked => &["M1-I31"],
         Bug::AnybodyActuates => &["M1-L2"],
+        Bug::OtherCandidateCounts
+        | Bug::OtherBytesTested
+        | Bug::OtherBytesPromoted
+        | Bug::ReleaseWithoutManifest => &["M1-I10"],
+        Bug::PromotedUnmeasured | Bug::RestoredUnmeasured | Bug::AnyCountsPass => &["M1-I11"],
+        Bug::ModeUnmeasured | Bug::ModeUndelayed => &["M1-I18"],
+        Bug::FinalGateClaimedEarly => &["M1-I19"],
         // These rules have no id in the requirements.
         Bug::ResetKeepsTiers
         | Bug::RotationEndsBallots
@@ -378,6 +385,34 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::StaleBlockLands
         | Bug::StaleReceiptIsFresh
         | Bug::AmendmentChangesBlocks
+        | Bug::DelegatesUnmeasured
+        | Bug::LoweringWaits
+        | Bug::AmendmentChangesEvidence
+        | Bug::AnyCohortCounts
+        | Bug::AnyRangeMeasured
+        | Bug::AnybodyMeasures
+        | Bug::OneRunnerSuffices
+        | Bug::MeasurementNeverEnds
+        | Bug::LateErrorHidden
+        | Bug::EvidenceCheckedOnce
+        | Bug::SpecFollowsCases
+        | Bug::DemotionKeepsCases
+        | Bug::CommitCountsTwice
+        | Bug::WindowIgnored
+        | Bug::AnybodyMarks
+        | Bug::CanarySkipped
+        | Bug::RetriesBelowA2
+        | Bug::VerdictSealedLate
+        | Bug::VerdictShownEarly
+        | Bug::AnyVerdictOpens
+        | Bug::UnopenedSealFlatters
+        | Bug::ReviewerUncalibrated
+        | Bug::StoppedSignerCounts
+        | Bug::ReleasePicksItsGates
+        | Bug::AnybodyAttests
+        | Bug::ReleaseUngated
+        | Bug::SilenceApproves
+        | Bug::StableBeforeCanary
         | Bug::StopPathUntested => &[],
     }
 }
@@ -426,7 +461,7 @@ fn every_invariant_has_a_row_and_a_planted_bug_or_a_reason() {
 }
 
 /// Invariants that later releases will implement.
-const LATER: [&str; 5] = ["M1-I4", "M1-I5", "M1-I9", "M1-I10", "M1-I19"];
+const LATER: [&str; 3] = ["M1-I4", "M1-I5", "M1-I9"];
 
 #[test]
 fn every_planted_bug_is_noticed_by_its_test() {

@@ -231,6 +231,7 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
         | RawCommand::Withdraw(e, _)
         | RawCommand::OpenChallenge(e, _)
         | RawCommand::RequestCheck(e, _)
+        | RawCommand::Evidence(e, _)
         | RawCommand::Mission(e, _) => vec![(CausalEnvelopeV1::TYPE, e)],
         RawCommand::ReportGate(e) => vec![(GateReportV1::TYPE, e)],
         RawCommand::ReportCheck(e) => vec![(GateReceiptV1::TYPE, e)],
@@ -357,6 +358,7 @@ impl Keyring {
         | RawCommand::Withdraw(envelope, payload)
         | RawCommand::OpenChallenge(envelope, payload)
         | RawCommand::RequestCheck(envelope, payload)
+        | RawCommand::Evidence(envelope, payload)
         | RawCommand::Mission(envelope, payload)) = command
         else {
             return;

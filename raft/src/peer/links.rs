@@ -393,6 +393,7 @@ mod tests {
             verifiers: Vec::new(),
             sentinel: party.clone(),
             actuator: party,
+            builds: Default::default(),
         }
     }
 

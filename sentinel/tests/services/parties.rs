@@ -327,6 +327,7 @@ impl Parties {
             name: name.to_owned(),
             lowest,
             highest,
+            ..v1::Reading::default()
         };
         let readings = vec![reading];
         // A gate reports with its own certificate.

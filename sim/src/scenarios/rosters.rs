@@ -290,7 +290,7 @@ impl RosterChanges {
             RosterPayload::Join(_) => {
                 world.add();
             }
-            RosterPayload::Promote(_) | RosterPayload::Readmit(..) => {}
+            RosterPayload::Promote(_) | RosterPayload::Readmit(..) | RosterPayload::Builds(_) => {}
             RosterPayload::Remove(node) => {
                 self.removed.insert(node.0);
             }

@@ -95,7 +95,7 @@ impl Worker for Workload {
         Box::pin(async move {
             match job {
                 Kind::Check(key) => self.run_check(key).await,
-                Kind::Mission(_) | Kind::Duty(_) => {
+                Kind::Mission(_) | Kind::Duty(_) | Kind::Evidence(_) => {
                     Err("other simulated parties work on missions".to_owned())
                 }
             }

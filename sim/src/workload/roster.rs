@@ -182,6 +182,7 @@ fn contains_change(roster: &RosterV1, change: &RosterPayload) -> bool {
             let seat = roster.node(*node).map(|node| node.seat);
             seat.is_none_or(|seat| seat == Seat::Voter)
         }
+        RosterPayload::Builds(builds) => roster.builds == *builds,
         RosterPayload::Readmit(node, admission) => roster
             .node(*node)
             .is_some_and(|it| it.admission_optional.as_ref() == Some(admission)),
@@ -193,6 +194,7 @@ fn describe_change(change: &RosterPayload) -> String {
     match change {
         RosterPayload::Join(node) => format!("n{} joins", node.node_id.0),
         RosterPayload::Promote(NodeId(node)) => format!("n{node} is promoted"),
+        RosterPayload::Builds(_) => "the builds are listed".to_owned(),
         RosterPayload::Readmit(NodeId(node), _) => format!("n{node} is admitted again"),
         RosterPayload::Remove(NodeId(node)) => format!("n{node} leaves"),
     }

@@ -170,6 +170,7 @@ impl Workload {
                 checks: vec![block_check()],
                 boundary_version: 0,
                 contract_version: 0,
+                risk_optional: None,
             });
             match governance.constitution.blocks.contains(&block) {
                 true => NextStep::Done,

@@ -28,7 +28,7 @@ pub(super) struct CrewOptions {
     #[arg(long, value_name = "PROVIDER", requires_all = ["check", "reviewer"])]
     worker: Vec<String>,
     /// Start a reviewer, with the same choices; may be repeated.
-    #[arg(long, value_name = "PROVIDER", requires = "worker")]
+    #[arg(long, value_name = "PROVIDER", requires = "check")]
     reviewer: Vec<String>,
 }
 
@@ -48,7 +48,7 @@ fn usage(text: String) -> Failure {
 }
 
 /// The names of the services with this role, in their order.
-fn names(role: &'static str) -> impl Iterator<Item = String> {
+pub(super) fn names(role: &'static str) -> impl Iterator<Item = String> {
     let later = (2..=RUN_PARTIES_MAX).map(move |number| format!("{role}-{number}"));
     [role.to_owned()].into_iter().chain(later)
 }

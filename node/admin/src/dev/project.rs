@@ -6,17 +6,20 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use clap::Args;
+use clap::builder::RangedU64ValueParser;
 use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection, usual_paths};
 use redlatch_client::{Failure, environment};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, FileError};
 use redlatch_terminal::output;
+use redlatch_types::limits::RUN_PARTIES_MAX;
 
 use super::FORGE_FILE;
 use crate::found::init::runner::Sandbox;
 use crate::found::init::verifiers::GitHost;
 use crate::found::init::{self, Shape};
+use crate::found::provider::WORKER;
 use crate::services::binary;
 
 /// The user's repository, and its check.
@@ -35,6 +38,10 @@ pub(super) struct Project {
     /// Let the check use the network, for example to install dependencies.
     #[arg(long, requires = "check")]
     network: bool,
+    /// How many runners to start, each of a person of its own. An evidence rule needs 2 to measure an agent.
+    #[arg(long, value_name = "NUMBER", default_value_t = 1, requires = "check",
+        value_parser = RangedU64ValueParser::<usize>::new().range(1..=RUN_PARTIES_MAX as u64))]
+    runners: usize,
     /// Protect only the refs that begin so, such as main; may be repeated. Default: all branches and tags.
     #[arg(long, value_name = "PREFIX", requires = "repo")]
     protect: Vec<String>,
@@ -72,7 +79,7 @@ impl Project {
             command: command.clone(),
             refs: Vec::new(),
             time_limit: CHECK_SECONDS,
-            runners: vec!["runner".to_owned()],
+            runners: self.runner_names().collect(),
             paths: if self.paths.is_empty() {
                 usual_paths(command)
             } else {
@@ -80,6 +87,7 @@ impl Project {
             },
         };
         let mut shape = shape.clone();
+        shape.more_runners = self.runner_names().skip(1).collect();
         shape.checks = vec![check.record().map_err(usage)?];
         let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
         shape.sandbox = Some(self.sandbox(command, &absolute));
@@ -99,7 +107,7 @@ impl Project {
                 let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
             })?;
         }
-        if !shape.crew.is_empty() {
+        if shape.crew.iter().any(|(_, role)| *role == WORKER) {
             let head = Git::of_directory(&gated).line(&["symbolic-ref", "--short", "HEAD"]);
             super::crew::write_brief(folder, head.as_deref().unwrap_or("main"), command)?;
         }
@@ -110,6 +118,10 @@ impl Project {
             ));
         }
         Ok(())
+    }
+
+    fn runner_names(&self) -> impl Iterator<Item = String> {
+        super::crew::names("runner").take(self.runners)
     }
 
     /// The URL of a repository on a forge, and the verifiers' login there.
@@ -192,7 +204,7 @@ impl Project {
         }
     }
 
-    /// Refuses the options for an organism that exists and has no runner service or another forge, because they would do nothing.
+    /// Refuses the options for an organism that exists and has too few runners or another forge, because they would do nothing.
     pub(super) fn check_existing(&self, folder: &Path) -> Result<(), Failure> {
         if let Some(url) = self.repo.as_ref().filter(|_| self.relay) {
             let (url, host) = self.forge(url)?;
@@ -211,19 +223,23 @@ impl Project {
                 .hint("delete that folder, and run this command again"));
             }
         }
-        match self.repo {
-            Some(_) if !folder.join("clients/runner/runner.toml").exists() => Err(usage(format!(
+        let is_missing =
+            |name: &String| !folder.join(format!("clients/{name}/runner.toml")).exists();
+        match (&self.repo, self.runner_names().find(is_missing).as_deref()) {
+            (Some(_), Some("runner")) => Err(usage(format!(
                 "{} is not empty, and --repo needs a new organism",
                 folder.display()
             ))
             .hint("choose an empty folder")),
-            Some(_) => {
+            (Some(_), Some(name)) => Err(usage(format!("the organism in {} has no {name}", folder.display()))
+                .hint(format!("start it without --runners, and run redlatch admit {name} --new runner --repository NAME"))),
+            (Some(_), None) => {
                 output::note(
                     "the organism exists and keeps its repository and its check; redlatch propose check changes a check",
                 );
                 Ok(())
             }
-            None => Ok(()),
+            (None, _) => Ok(()),
         }
     }
 
@@ -355,7 +371,46 @@ fn copy(repo: &str, gated: &Path, organism: &Path) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use clap::FromArgMatches;
+    use redlatch_types::records::ActorKind;
+
     use super::*;
+
+    #[test]
+    fn founds_runners_of_different_persons_and_names_a_missing_one() {
+        let project = |runners: &str| {
+            let words = [
+                "dev",
+                "--repo",
+                ".",
+                "--check",
+                "true",
+                "--runners",
+                runners,
+            ];
+            let matches =
+                Project::augment_args(clap::Command::new("dev")).try_get_matches_from(words)?;
+            Project::from_arg_matches(&matches)
+        };
+        assert!(project("0").is_err() && project("9").is_err());
+        let [two, three] = ["2", "3"].map(|it| project(it).expect("valid"));
+        let folder = tempfile::tempdir().expect("a folder");
+        let organism = folder.path().join("organism");
+        let mut shape = Shape::default().with_checks(Vec::new());
+        shape.more_runners = two.runner_names().skip(1).collect();
+        let genesis = init::make(&organism, &shape).expect("made");
+        let runners = genesis
+            .subjects
+            .iter()
+            .filter(|it| it.actor_kind == ActorKind::Runner);
+        assert_eq!(
+            Vec::from_iter(runners.map(|it| it.person().as_str())),
+            ["runner", "runner-2"]
+        );
+        two.check_existing(&organism).expect("both are services");
+        let failure = three.check_existing(&organism).expect_err("too few");
+        assert!(failure.text.ends_with("has no runner-3"), "{failure}");
+    }
 
     #[test]
     fn finds_whole_installations_but_no_folder_with_credentials() {

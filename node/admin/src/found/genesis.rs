@@ -115,6 +115,7 @@ fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
         verifiers: verifiers.collect::<Result<_, _>>()?,
         sentinel: pinned(plan, PartyRole::Sentinel, sentinel_policy(&plan.sentinel)?)?,
         actuator: pinned(plan, PartyRole::Actuator, no_policy()?)?,
+        builds: Default::default(),
     })
 }
 

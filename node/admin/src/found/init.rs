@@ -34,7 +34,9 @@ use redlatch_link::{Role, world};
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{CheckV1, GenesisV1, OrganismKind, ProtectionV1, grants_digest};
+use redlatch_types::records::{
+    ActorKind, CheckV1, GenesisV1, OrganismKind, ProtectionV1, grants_digest,
+};
 use redlatch_types::{Canonical, Envelope, Name};
 
 use super::provider::REVIEWER;
@@ -75,6 +77,9 @@ pub struct Shape {
     /// Name and role of each agent that is a worker or reviewer service.
     #[arg(skip)]
     pub(crate) crew: Vec<(String, &'static str)>,
+    /// Runners in addition to `runner`.
+    #[arg(skip)]
+    pub(crate) more_runners: Vec<String>,
     /// Which refs are protected, if not all are.
     #[arg(skip)]
     pub(crate) protections: Vec<ProtectionV1>,
@@ -159,8 +164,15 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
         );
     }
     let crew = shape.crew.iter().map(|(name, _)| name.as_str());
-    let more_agents: Vec<&str> = crew.chain(shape.more_agents.iter().copied()).collect();
-    let passkeys = keys::read_passkeys(&shape.person_keys, &more_agents)?;
+    let agents = crew
+        .chain(shape.more_agents.iter().copied())
+        .map(|it| (it, ActorKind::Agent));
+    let runners = shape
+        .more_runners
+        .iter()
+        .map(|it| (it.as_str(), ActorKind::Runner));
+    let more_services = Vec::from_iter(agents.chain(runners));
+    let passkeys = keys::read_passkeys(&shape.person_keys, &more_services)?;
     file::create_private_folder(folder)?;
     let folder = folder.canonicalize().map_err(|error| {
         Failure::new(
@@ -168,7 +180,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
             format!("cannot find {}: {error}", folder.display()),
         )
     })?;
-    let keys = Keys::create(&folder, shape.nodes, &more_agents, passkeys)?;
+    let keys = Keys::create(&folder, shape.nodes, &more_services, passkeys)?;
     let parties = parties(&keys, shape);
     let mut made = match shape.for_benchmarks {
         true => genesis_for_benchmarks(parties),
@@ -338,6 +350,7 @@ impl Default for Shape {
             checks: Vec::new(),
             sandbox: None,
             crew: Vec::new(),
+            more_runners: Vec::new(),
             protections: Vec::new(),
             forge: None,
         }
@@ -352,7 +365,7 @@ mod tests {
     use redlatch_types::Bytes;
     use redlatch_types::event::Accepted;
     use redlatch_types::records::{
-        ActionPayload, ActorKind, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress,
+        ActionPayload, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress,
         LandPayload, Mode, Text,
     };
 

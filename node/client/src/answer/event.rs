@@ -287,6 +287,14 @@ pub enum EventView {
         resource: String,
         head: String,
     },
+    Evidence {
+        /// `request`, `measure`, `mark_wrong`, `seal`, `reveal`, `gate` or `review`.
+        act: String,
+        by: String,
+        /// The measured subject, the intent, or the mission.
+        about: String,
+        detail: String,
+    },
     /// This build cannot read the leaf. It has no fields.
     #[serde(rename = "unknown to this build")]
     Unknown,

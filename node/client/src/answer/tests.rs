@@ -474,6 +474,7 @@ variants! {
     CheckRequested { job, repository, check, commit }
     CheckReported { job, runner, verdict }
     GateReported { repository, is_relay, moved, weakness, unknown }
+        Evidence { act, by, about, detail }
     HeadAdopted { resource, head }
     Unknown {}
 }

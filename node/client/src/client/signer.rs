@@ -3,7 +3,7 @@
 use redlatch_link::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, Ingress,
+    CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, EvidenceActV1, Ingress,
     MissionCommandV1, ProposalV1, WithdrawalV1,
 };
 use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
@@ -72,6 +72,18 @@ impl Signer {
         let payload = Bytes(check.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::RequestCheck(envelope, payload).to_canonical()
+    }
+
+    /// Builds a signed command about evidence.
+    pub(crate) fn evidence(
+        &self,
+        stamp: &Stamp,
+        request: &Request,
+        act: &EvidenceActV1,
+    ) -> Vec<u8> {
+        let payload = Bytes(act.to_canonical());
+        let envelope = self.envelope(stamp, request, &payload);
+        RawCommand::Evidence(envelope, payload).to_canonical()
     }
 
     /// Builds a signed command about a mission.

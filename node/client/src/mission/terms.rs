@@ -104,6 +104,7 @@ impl StepFile {
             work_optional: work.map(Box::new),
             panel_optional: panel.map(Box::new),
             deadline_seconds_optional: self.deadline,
+            release_optional: None,
         };
         Ok(contract)
     }

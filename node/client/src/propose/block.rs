@@ -67,6 +67,7 @@ impl Block {
             branch,
             boundary_version: 0,
             contract_version: 0,
+            risk_optional: None,
         });
         checked(BlockPayload::Ratify(block), &self.name, in_force)
     }

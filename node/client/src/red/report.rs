@@ -53,6 +53,7 @@ impl Client {
             name: it.name.to_string(),
             lowest: it.lowest,
             highest: it.highest,
+            ..v1::Reading::default()
         });
         let request = v1::ReportRequest {
             readings: readings.collect(),

@@ -238,6 +238,7 @@ pub(crate) mod tests {
             effects: vec![],
             base_optional: None,
             redefined_checks: Vec::new(),
+            measured_optional: None,
             blocks: Vec::new(),
             waived_checks: Vec::new(),
             pull_request_optional: None,

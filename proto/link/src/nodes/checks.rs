@@ -25,6 +25,19 @@ impl Nodes {
             .1)
     }
 
+    /// Returns the evidence for an action, or the release candidates, unproven.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn evidence(
+        &self,
+        request: v1::EvidenceRequest,
+        time_left: Duration,
+    ) -> Result<v1::EvidenceResponse, CallError> {
+        let ask = async |client: &mut Client, it| client.evidence(it).await;
+        Ok(self.ask(request, time_left, ask).await?.1)
+    }
+
     /// Tells the leader what a runner does, and returns its next job, unproven.
     ///
     /// # Errors

@@ -62,6 +62,7 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
             .collect(),
         sentinel: party.clone(),
         actuator: party,
+        builds: Default::default(),
     }
 }
 

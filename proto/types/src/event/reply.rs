@@ -114,6 +114,9 @@ pub enum Accepted {
     /// The journal has the report with this digest.
     #[n(33)]
     GateReported(#[n(0)] Digest),
+    /// The journal has the act about evidence with this digest.
+    #[n(34)]
+    Evidence(#[n(0)] Digest),
 }
 
 /// The reply to a command: its outcome, or why nothing happened.

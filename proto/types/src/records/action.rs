@@ -24,10 +24,11 @@ use super::block::BlockPayload;
 use super::bundled::{AdmitPayload, RenewalPayload, RepositoryPayload, RestorationPayload};
 use super::call::CallPayload;
 use super::effect::OutcomeKind;
+use super::evidence::EvidenceRuleV1;
 use super::genesis::ClientIdentityV1;
 use super::governance::{AutonomyGrantV1, ConstitutionV1, ResourceScope};
 use super::human::HumanKeyV1;
-use super::roster::{RosterNode, RosterVerifier};
+use super::roster::{BuildsV1, RosterNode, RosterVerifier};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{
@@ -92,6 +93,9 @@ pub enum ActionPayload {
     /// Ratify or archive a block of the constitution.
     #[n(17)]
     BlockChange(#[n(0)] Box<BlockPayload>),
+    /// Set or remove the evidence rule of the constitution.
+    #[n(18)]
+    EvidenceChange(#[n(0)] Option<Box<EvidenceRuleV1>>),
 }
 
 /// Payload of `land`: moves one ref from `old` to `new`.
@@ -209,6 +213,9 @@ pub enum RosterPayload {
     /// A node gets a new admission.
     #[n(4)]
     Readmit(#[n(0)] NodeId, #[n(1)] Box<AdmissionV1>),
+    /// Nodes and verifiers get other lists of builds.
+    #[n(5)]
+    Builds(#[n(0)] BuildsV1),
 }
 
 /// Payload of `reset_frozen`.
@@ -382,9 +389,9 @@ impl ActionPayload {
         match self {
             ActionPayload::Land(_) => ActionClass::Land,
             ActionPayload::ReleasePromote(_) => ActionClass::ReleasePromote,
-            ActionPayload::ConstitutionAmend(_) | ActionPayload::BlockChange(_) => {
-                ActionClass::ConstitutionAmend
-            }
+            ActionPayload::ConstitutionAmend(_)
+            | ActionPayload::BlockChange(_)
+            | ActionPayload::EvidenceChange(_) => ActionClass::ConstitutionAmend,
             ActionPayload::ModeActivate(_) => ActionClass::ModeActivate,
             ActionPayload::GrantChange(_) => ActionClass::GrantChange,
             ActionPayload::RosterChange(_) => ActionClass::RosterChange,
@@ -413,9 +420,9 @@ impl ActionPayload {
             | ActionPayload::BlockArchive(swap)
             | ActionPayload::ExternalEffect(swap) => ResourceRef::External(swap.resource.clone()),
             ActionPayload::Call(it) => ResourceRef::External(it.swap.resource.clone()),
-            ActionPayload::ConstitutionAmend(_) | ActionPayload::BlockChange(_) => {
-                organism("constitution")
-            }
+            ActionPayload::ConstitutionAmend(_)
+            | ActionPayload::BlockChange(_)
+            | ActionPayload::EvidenceChange(_) => organism("constitution"),
             ActionPayload::ModeActivate(_) => organism("mode"),
             ActionPayload::GrantChange(_) => organism("grants"),
             ActionPayload::SubjectChange(_) => organism("subjects"),
@@ -454,6 +461,7 @@ impl ActionPayload {
             | ActionPayload::VerifierSetChange(..)
             | ActionPayload::AdoptHead(..)
             | ActionPayload::BlockChange(..)
+            | ActionPayload::EvidenceChange(..)
             | ActionPayload::ResolveEffect(..) => None,
         }
     }
@@ -486,6 +494,7 @@ impl ActionPayload {
             | ActionPayload::Call(..)
             | ActionPayload::AdoptHead(..)
             | ActionPayload::BlockChange(..)
+            | ActionPayload::EvidenceChange(..)
             | ActionPayload::ResolveEffect(..) => 0,
         }
     }

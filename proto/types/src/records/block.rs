@@ -7,7 +7,7 @@
 use minicbor::{Decode, Encode};
 
 use super::action::{ActionPayload, GitRef};
-use super::base::Text;
+use super::base::{RiskClass, Text};
 use super::check::{CheckV1, path_matcher};
 use super::client::ProposalV1;
 use super::governance::ConstitutionV1;
@@ -42,6 +42,9 @@ pub struct BlockV1 {
     /// Begins at 1, and rises with each change of `checks`.
     #[n(5)]
     pub contract_version: u64,
+    /// Sorts the cases that touch the block. It changes neither the risk of a landing nor who decides it.
+    #[n(6)]
+    pub risk_optional: Option<RiskClass>,
 }
 
 /// Changes one block of the constitution. Persons decide it in every mode.

@@ -196,13 +196,15 @@ impl ActionPayload {
                 RosterPayload::Join(it) => {
                     it.admission_optional.is_some() || it.joining_optional.is_some()
                 }
-                RosterPayload::Readmit(..) => true,
+                RosterPayload::Readmit(..) | RosterPayload::Builds(_) => true,
                 RosterPayload::Promote(_) | RosterPayload::Remove(_) => false,
             },
             ActionPayload::VerifierSetChange(seats) => {
                 seats.iter().any(|it| it.admission_optional.is_some())
             }
-            ActionPayload::AdoptHead(_) | ActionPayload::BlockChange(_) => true,
+            ActionPayload::AdoptHead(_)
+            | ActionPayload::BlockChange(_)
+            | ActionPayload::EvidenceChange(_) => true,
             ActionPayload::Land(_)
             | ActionPayload::ReleasePromote(_)
             | ActionPayload::ConstitutionAmend(_)

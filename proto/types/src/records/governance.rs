@@ -11,6 +11,7 @@ use super::base::{ActionClass, Mode, RiskClass, Text, Tier, words};
 use super::block::BlockV1;
 use super::check::CheckV1;
 use super::clause::PolicyClauseV1;
+use super::evidence::EvidenceRuleV1;
 use super::human::{AttestationClass, HumanKeyV1};
 use super::refs::ProtectionV1;
 use super::root::RootActV1;
@@ -169,6 +170,9 @@ pub struct ConstitutionV1 {
     #[n(21)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub blocks: Vec<BlockV1>,
+    /// The evidence rule. Only [`ActionPayload::EvidenceChange`] changes it.
+    #[n(22)]
+    pub evidence_optional: Option<Box<EvidenceRuleV1>>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one

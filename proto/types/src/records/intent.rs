@@ -6,6 +6,7 @@ use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActionClass, AuthorityVariant, Effect, Ingress, Mode, RiskClass, Tier};
 use super::block::BlockReceiptV1;
 use super::check::BaseV1;
+use super::evidence::MeasuredV1;
 use super::refs::PullRequestV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
@@ -185,6 +186,9 @@ pub struct SovereignActionIntentV1 {
     #[n(50)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub blocks: Vec<BlockReceiptV1>,
+    /// The evidence for a grant, a higher mode or a release. `None` for other actions, and below feature level 9.
+    #[n(51)]
+    pub measured_optional: Option<Box<MeasuredV1>>,
 }
 
 impl SovereignActionIntentV1 {

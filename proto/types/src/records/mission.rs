@@ -18,6 +18,7 @@ use super::action::{GitRef, ResourceRef};
 use super::base::{LongText, Text, words};
 use super::human::HumanApprovalV1;
 use super::mission_event::FrozenContractV1;
+use super::release::BadRelease;
 use super::run::RunActV1;
 use super::step_terms::{BadTerms, StepTermsV1, ensure};
 use crate::bytes::{Bytes, Digest};
@@ -165,8 +166,11 @@ impl ContractV1 {
         Digest::of(&self.to_canonical())
     }
 
-    /// The ref that must move, if a landing proves the contract.
+    /// The ref or channel that must move, if a landing proves the contract.
     pub fn landing(&self) -> Option<ResourceId> {
+        if let Some(channel) = self.channel() {
+            return Some(ResourceRef::External(channel).id());
+        }
         let git_ref = GitRef {
             repository: self.place.clone(),
             reference: self.target.clone(),
@@ -301,6 +305,9 @@ pub enum MissingField {
     /// `terms` of a contract.
     #[error(transparent)]
     Terms(BadTerms),
+    /// The manifest of a release, or its steps.
+    #[error(transparent)]
+    Release(BadRelease),
 }
 
 /// The scope of a mission. Once persons have confirmed it, only a new mission can change it.
@@ -358,6 +365,7 @@ impl BriefV1 {
         if !is_list(&self.places) {
             return Err(MissingField::Places);
         }
+        self.check_release().map_err(MissingField::Release)?;
         self.steps.iter().try_for_each(|it| it.check(&self.places))
     }
 }

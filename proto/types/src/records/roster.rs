@@ -158,6 +158,22 @@ pub struct RosterV1 {
     /// The actuator.
     #[n(4)]
     pub actuator: PinnedParty,
+    /// The builds of nodes and verifiers. Not encoded if empty.
+    #[n(5)]
+    #[cbor(skip_if = "BuildsV1::is_empty")]
+    pub builds: BuildsV1,
+}
+
+/// The builds that nodes and verifiers should run. Another build raises an alarm, unless the list is empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct BuildsV1 {
+    /// SHA-256 of each executable of a node, ascending.
+    #[n(0)]
+    pub nodes: Vec<Digest>,
+    /// The same for verifiers.
+    #[n(1)]
+    pub verifiers: Vec<Digest>,
 }
 
 impl RosterV1 {

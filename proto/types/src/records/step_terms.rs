@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::GitRef;
 use super::base::Text;
+use super::release::ManifestV1;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{CHECK_SECONDS_MAX, MISSION_LISTED_MAX, RUN_ATTEMPTS_MAX, RUN_PARTIES_MAX};
 use crate::pattern::Pattern;
@@ -24,6 +25,9 @@ pub struct StepTermsV1 {
     /// How long the step may take before the journal calls a founder.
     #[n(2)]
     pub deadline_seconds_optional: Option<u64>,
+    /// The candidate that the step promotes. Its target is then a channel, and no ref.
+    #[n(3)]
+    pub release_optional: Option<Box<ManifestV1>>,
 }
 
 /// The terms of all runs of one landing.
@@ -129,11 +133,11 @@ pub enum BadTerms {
 }
 
 /// Whether a list has 1 to `max` entries, and no repeats.
-fn is_set<T: Ord>(list: &[T], max: usize) -> bool {
+pub(super) fn is_set<T: Ord>(list: &[T], max: usize) -> bool {
     (1..=max).contains(&list.len()) && BTreeSet::from_iter(list).len() == list.len()
 }
 
-pub(super) fn ensure(holds: bool, fault: BadTerms) -> Result<(), BadTerms> {
+pub(super) fn ensure<E>(holds: bool, fault: E) -> Result<(), E> {
     holds.then_some(()).ok_or(fault)
 }
 

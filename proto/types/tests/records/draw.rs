@@ -422,7 +422,8 @@ structs! {
         allowed_autonomy_modes, objectives_non_goals, budgets_risk_actions_digest,
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
-        webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources, blocks
+        webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources, blocks,
+        evidence_optional
     }
     RelyingPartyV1 { rp_id, origins }
     IndependenceSpecV1 {
@@ -480,7 +481,7 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks, pull_request_optional, blocks
+        base_optional, waived_checks, redefined_checks, pull_request_optional, blocks, measured_optional
     }
     SentinelRedOutboxV1 {
         outbox_epoch, previous_outbox_root_digest, red_verdict, source_intent_digest_optional,
@@ -516,7 +517,7 @@ structs! {
         policy_digest, admission_optional
     }
     PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies }
-    RosterV1 { roster_epoch, nodes, verifiers, sentinel, actuator }
+    RosterV1 { roster_epoch, nodes, verifiers, sentinel, actuator, builds }
     RedLatchReceiptV1 {
         latch_epoch, sentinel_outbox_epoch, sentinel_outbox_root_digest, red_verdict_digest,
         source_intent_digest_optional, mandate, latched_at, tick, constitution_epoch,
@@ -599,7 +600,7 @@ structs! {
         used, carry_forward, end_number, ended_at
     }
     MissionEventV1 { mission, head, change, basis }
-    StepTermsV1 { work_optional, panel_optional, deadline_seconds_optional }
+    StepTermsV1 { work_optional, panel_optional, deadline_seconds_optional, release_optional }
     WorkTermsV1 {
         branch, workers, reviewers, checks, paths, attempts, cost, time_limit_seconds, capabilities, hosts
     }
@@ -608,9 +609,27 @@ structs! {
     DebriefV1 { outcome, deviations, notes, carry_forward, log_optional }
     DispatchV1 { worker, attempt, cost }
     PacketV1 { scope_digest, contract_digest, base, sources, block_versions_optional }
-    BlockV1 { name, branch, paths, checks, boundary_version, contract_version }
+    BlockV1 { name, branch, paths, checks, boundary_version, contract_version, risk_optional }
     BlockScopeV1 { name, boundary_version, contract_version, resolution_hash, is_touched }
     BlockReceiptV1 { scope, checks }
+    MetricSpecV1 { cases_min, approvals_min, high_risk_min, error_ppm_max, reversal_seconds, valid_seconds }
+    EvidenceRuleV1 {
+        runners, agent_spec, reviewer_spec, reviewers, hides_verdicts, canary_actions, canary_seconds,
+        mode_delay_seconds, mode_release_optional, releases
+    }
+    CohortV1 { subject_id, role, action_classes, risk_domains, resources }
+    CaseCountsV1 { cases, approvals, errors, high_risk, pending, recent, recent_errors }
+    MeasurementV1 { cohort, spec_digest, request_id, first_leaf, end, counts, expires_at }
+    MeasuredV1 { has_rule, measurements, manifest_optional }
+    ReleaseGateV1 { name, about, command_optional }
+    ReleaseTermsV1 {
+        name, branch, realm, gates, rehearsal, final_gate, time_limit_seconds, runners, reviewers, hosts
+    }
+    ReleaseFileV1 { name, digest, bytes }
+    ManifestV1 {
+        terms, version, commit, artifacts, sbom, provenance, rollback_plan, definition_digest, created_at
+    }
+    BuildsV1 { nodes, verifiers }
     Mandate { scopes, verbs, rollback_candidate_plan_digest }
     Origination { subject_id, event_id, payload_digest, expires_at, envelope, payload }
     Ground { number, scopes, cause }
@@ -629,10 +648,10 @@ enums! {
         Land(_), ReleasePromote(_), ConstitutionAmend(_), ModeActivate(_), GrantChange(_),
         RosterChange(_), ResetFrozen(_), BlockRatify(_), BlockArchive(_), SubjectChange(_),
         KeyChange(_), VerifierSetChange(_), ExternalEffect(_), ResolveEffect(_), AdoptHead(_),
-        Call(_), BlockChange(_),
+        Call(_), BlockChange(_), EvidenceChange(_),
     }
     GrantPayload { Promote(_), Demote(_, _), Revoke(_), Renew(_), Restore(_), }
-    RosterPayload { Join(_), Promote(_), Remove(_), Readmit(_, _), }
+    RosterPayload { Join(_), Promote(_), Remove(_), Readmit(_, _), Builds(_), }
     SubjectPayload { Enrol(_), Rotate(_), Revoke(_), Admit(_), AddRepository(_), Rescope(_, _), Readmit(_, _), }
     KeyPayload { Enrol(_), Rotate(_, _), Revoke(_), }
     ResourceRef { GitRef(_), External(_), Organism(_), }
@@ -657,7 +676,7 @@ enums! {
         BootCounted(_, _), ApprovalRecorded(_, _, _),
         DeclineRecorded(_, _, _), Declined(_, _, _), Mission(_), MissionsRecorded(_, _),
         Voided(_, _), RepositoryAdded(_), CheckRequested(_, _), CheckReported(_, _, _),
-        GateReported(_, _), HeadAdopted(_),
+        GateReported(_, _), HeadAdopted(_), Evidence(_, _),
     }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionActV1 {
@@ -665,6 +684,9 @@ enums! {
         Complete(_), Cancel, Record(_), GiveUp(_), Run(_, _), Note(_),
     }
     BlockPayload { Ratify(_), Archive(_, _), }
+    EvidenceActV1 {
+        Request(_), Measure(_), MarkWrong(_, _, _), Seal(_, _), Reveal(_, _, _), Gate(_, _), Review(_, _, _),
+    }
     RunActV1 {
         Start(_), Deliver(_, _), Fail(_, _), Review(_, _, _), TakeOver(_), Clean, Seal(_),
         Reveal(_, _), Choose(_),
@@ -689,7 +711,7 @@ enums! {
         OutboxAcknowledged(_), Checkpointed, ChallengeIssued(_), Activated(_, _), RootActed(_),
         FeatureLevelRaised(_), Rejoined(_), StopPathProven(_), BootCounted(_),
         ApprovalRecorded(_), DeclineRecorded(_), Mission(_, _), MissionsRecorded(_),
-        RosterAdvanced(_), CheckRequested(_), CheckReported(_), GateReported(_),
+        RosterAdvanced(_), CheckRequested(_), CheckReported(_), GateReported(_), Evidence(_),
     }
     Reply { Accepted(_), Refused(_), }
     RawCommand {
@@ -700,7 +722,7 @@ enums! {
         AuthorizePolicy(_), Activate(_), RootAct(_), RaiseFeatureLevel(_), Rejoin(_),
         ProveStopPath(_, _), CountBoot(_), RecordApproval(_), RecordDecline(_),
         Mission(_, _), VerifyMission(_), AnswerMission(_), AdvanceRoster(_), RequestCheck(_, _),
-        ReportCheck(_), ReportGate(_),
+        ReportCheck(_), ReportGate(_), Evidence(_, _),
     }
 }
 
@@ -708,5 +730,5 @@ words! {
     VoteVerdict ActorKind Mode AuthorityVariant Tier ActionClass RiskClass Effect Ingress
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
-    BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind
+    BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
 }

@@ -25,6 +25,7 @@ use super::{Decision, bundled, effects, governance, require, roster, terms};
 use crate::authority::{
     Authority, EffectStage, Governance, Intent, IntentStage, Transaction, TransactionStage,
 };
+use crate::evidence;
 use crate::evolve::evolve;
 use crate::planted::Bug;
 
@@ -214,6 +215,9 @@ fn changes(
     Ok(match &live.intent.payload {
         ActionPayload::ConstitutionAmend(amend) => vec![amended(amend.constitution.clone())],
         ActionPayload::BlockChange(change) => vec![amended(terms::with_block(governance, change)?)],
+        ActionPayload::EvidenceChange(it) => {
+            vec![amended(evidence::with_rule(governance, it.as_deref())?)]
+        }
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),
         ActionPayload::SubjectChange(change) => {

@@ -56,7 +56,7 @@ pub(super) fn check_admissions(
                 let node = governance.roster.node(*id);
                 node.is_some_and(|it| node_holds(it, Some(admission)))
             }
-            RosterPayload::Promote(_) | RosterPayload::Remove(_) => true,
+            RosterPayload::Promote(_) | RosterPayload::Remove(_) | RosterPayload::Builds(_) => true,
         }
     } else if let ActionPayload::VerifierSetChange(seats) = payload {
         let mut changed = seats
@@ -99,11 +99,15 @@ pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &Action
         .is_some_and(|it| it.admission_optional.is_some())
 }
 
-/// Whether the action sets the record of a subject that a check lists as its runner. Its key passes that check.
+/// Whether the action sets the record of a subject that a check or the evidence rule lists. Its key makes evidence.
 pub(super) fn sets_listed_runner(governance: &Governance, payload: &ActionPayload) -> bool {
     let mut checks = governance.constitution.all_checks();
-    subject_of(governance, payload)
-        .is_some_and(|subject| checks.any(|it| it.runners.contains(&subject.subject_id)))
+    subject_of(governance, payload).is_some_and(|subject| {
+        checks.any(|it| it.runners.contains(&subject.subject_id))
+            || governance
+                .evidence_rule()
+                .is_some_and(|it| it.lists(&subject.subject_id))
+    })
 }
 
 /// Whether every key and the grant are for the admitted subject, and the grant is a first one.

@@ -18,6 +18,7 @@ use redlatch_types::{GroundNumber, MissionId, Name, Refusal, SubjectId};
 use super::proof::check_stop_path;
 use super::{governance, require};
 use crate::authority::{Authority, Governance, Intent};
+use crate::evidence;
 use crate::mission::{check_intent_step, check_money};
 use crate::planted::Bug;
 use crate::rules_digests::RulesDigests;
@@ -222,6 +223,7 @@ pub(super) fn check_still_authorised(state: &Authority, intent: &Intent) -> Resu
     // An intent from before the feature level of missions can be about money.
     check_money(governance, &i.payload)?;
     check_intent_step(state, i)?;
+    evidence::check_intent(state, i)?;
     check_stop_path(state)
 }
 
@@ -237,7 +239,12 @@ fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<()
     if state.clock.state_time >= grant.grant.expires_at {
         return Err(Refusal::Expired);
     }
-    if grant.left(state.clock.state_time) == 0 {
+    // A change of the organism comes here again after its COMMIT has spent the canary. PREPARE counts for it.
+    let left = match intent.action.is_external() {
+        true => grant.left(state.clock.state_time),
+        false => grant.budget_left(state.clock.state_time),
+    };
+    if left == 0 {
         return Err(Refusal::BudgetExceeded);
     }
     Ok(())

@@ -15,6 +15,7 @@ use super::{Decision, bundled, effects, governance, require, terms};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::checks::check_landing;
+use crate::evidence;
 use crate::mission::{check_money, check_proposal};
 use crate::planted::Bug;
 use crate::registry::{Classification, classify, registry_digest};
@@ -57,6 +58,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     let intent = SovereignActionIntentV1 {
         redefined_checks: checked.redefined,
         blocks: checked.blocks,
+        measured_optional: evidence::check_proposal(state, proposal, classified.variant)?,
         ..build_intent(state, governance, subject, command, &classified, grant)
     };
     effects::check(state, governance, &intent)?;
@@ -245,8 +247,7 @@ fn build_intent(
     let (proposal, event_id) = (&command.payload, command.envelope.record().event_id);
     let candidate = proposal.payload.candidate_digest();
     let risk_scope = Digest::of(&(classified.risk, proposal.payload.resource()).to_canonical());
-    // The journal keeps each grant under its id, which is its digest.
-    let grant_id = grant.and(proposal.applicable_grant_id);
+    let grant_id = grant.and(proposal.applicable_grant_id); // A grant's id is its digest.
     let scoped = [candidate, risk_scope];
     let digests = Digests::of(governance, proposal, classified, grant, scoped);
     let rules = RulesDigests::of(governance);
@@ -301,6 +302,7 @@ fn build_intent(
         waived_checks: proposal.waived_checks.clone(),
         redefined_checks: Vec::new(),
         blocks: Vec::new(),
+        measured_optional: None,
         pull_request_optional: proposal.pull_request_optional.clone(),
     }
 }

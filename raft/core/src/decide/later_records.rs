@@ -5,7 +5,7 @@
 //! feature level of their fields this build must not write one either.
 
 use redlatch_types::Refusal;
-use redlatch_types::limits::{CALL_LEVEL, CHECK_LEVEL, FORGE_LEVEL, RUN_LEVEL};
+use redlatch_types::limits::{CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, RUN_LEVEL};
 use redlatch_types::records::{
     ActionPayload, AutonomyGrantV1, ConstitutionV1, ContractV1, GenesisV1, GrantPayload,
     HumanKeyV1, KeyPayload, MissionActV1, ProposalV1, RollbackPlan, RootActV1, RosterV1,
@@ -46,6 +46,8 @@ fn first_level(command: &Command) -> Option<u64> {
         }
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
+        Command::Evidence(_) => Some(EVIDENCE_LEVEL),
+        Command::RootAct(act) if !act.record().roster.builds.is_empty() => Some(EVIDENCE_LEVEL),
         Command::ReportOutcome(it) if it.record().result_optional.is_some() => Some(CALL_LEVEL),
         Command::FreezeIntent(freeze) if is_of_call_level(&freeze.payload.payload) => {
             Some(CALL_LEVEL)
@@ -154,6 +156,9 @@ fn has_admissions(act: &RootActV1) -> bool {
 
 fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
     match payload {
+        ActionPayload::ConstitutionAmend(it) if it.constitution.evidence_optional.is_some() => {
+            Some(EVIDENCE_LEVEL)
+        }
         ActionPayload::ConstitutionAmend(amend) if !amend.constitution.mission_refs.is_empty() => {
             Some(MISSION_LEVEL)
         }
@@ -180,6 +185,7 @@ fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
         | ActionPayload::Call(..)
         | ActionPayload::AdoptHead(..)
         | ActionPayload::BlockChange(..)
+        | ActionPayload::EvidenceChange(..)
         | ActionPayload::ResolveEffect(..) => None,
     }
 }
@@ -210,6 +216,11 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
         return false;
     }
     if genesis.feature_level < CHECK_LEVEL && !genesis.constitution.checks.is_empty() {
+        return false;
+    }
+    let has_evidence =
+        genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();
+    if genesis.feature_level < EVIDENCE_LEVEL && has_evidence {
         return false;
     }
     if genesis.feature_level < FORGE_LEVEL && !genesis.constitution.protections.is_empty() {

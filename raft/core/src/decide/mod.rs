@@ -43,7 +43,7 @@ use redlatch_types::{Digest, Refusal, Scope, Signed};
 use crate::admit::Command;
 use crate::authority::{Authority, Governance};
 use crate::planted::Bug;
-use crate::{checks, mission};
+use crate::{checks, evidence, mission};
 
 /// The result of a command: events for `evolve`, in order, and the reply.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -101,6 +101,7 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::VerifyMission(reading) => mission::verify(state, reading),
         Command::AnswerMission(answer) => mission::answer(state, answer),
         Command::RequestCheck(request) => checks::request(state, request),
+        Command::Evidence(act) => evidence::command(state, act),
         Command::ReportCheck(receipt) => checks::report(state, receipt),
         Command::ReportGate(report) => crate::gates::report(state, report),
         Command::Checkpoint => governance(state).map(|_| (Vec::new(), Accepted::Checkpointed)),

@@ -19,6 +19,7 @@ use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
 use super::deciders::{OrganismAfter, can_hold_keys};
 use super::{bundled, ensure, governance, require, rollback, roster, terms};
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
+use crate::evidence;
 use crate::evolve::evolve;
 use crate::planted::Bug;
 use crate::registry::{ADMISSION_LEVEL, APPROVAL_LEVEL};
@@ -52,6 +53,9 @@ pub(super) fn check_payload(
                 })
         }
         ActionPayload::BlockChange(it) => return terms::with_block(governance, it).map(drop),
+        ActionPayload::EvidenceChange(it) => {
+            return evidence::with_rule(governance, it.as_deref()).map(drop);
+        }
         ActionPayload::ModeActivate(mode) => return check_mode_change(governance, mode),
         ActionPayload::GrantChange(change) => {
             return check_grant_change(state, governance, proposer, change);

@@ -46,6 +46,10 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
                 .iter_mut()
                 .for_each(|node| forget_replaced(node, *id));
         }
+        RosterPayload::Builds(builds) => {
+            next.builds =
+                (builds.is_valid() && *builds != roster.builds).then(|| builds.clone())?;
+        }
         RosterPayload::Readmit(id, admission) => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
             // Readers take a new roster with the same nodes for a change of the verifiers.

@@ -75,6 +75,11 @@ pub(super) fn constitution_holds(
         && constitution.reserved_resources.len() <= SCOPES_MAX
         && checks_hold(&Vec::from_iter(constitution.all_checks()))
         && protections_hold(&constitution.protections)
+        && constitution
+            .evidence_optional
+            .iter()
+            .all(|it| it.validate().is_ok())
+        && roster.builds.is_valid()
 }
 
 /// Whether the clause decides day-to-day work only, and requires evidence for it.
@@ -115,6 +120,8 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
         // The journal fills in the decision that was made under the constitution in force.
         && next.old_runtime_approval_digest == Digest::ZERO
         && (next.blocks == current.blocks || Bug::AmendmentChangesBlocks.planted())
+        && (next.evidence_optional == current.evidence_optional
+            || Bug::AmendmentChangesEvidence.planted())
         && next.allowed_autonomy_modes.contains(&Mode::HumanGated)
         && next
             .allowed_autonomy_modes

@@ -19,6 +19,7 @@ use super::{Decision, effects, governance, require};
 use crate::authority::{
     Authority, EffectStage, Governance, Intent, IntentStage, Permit, Transaction, TransactionStage,
 };
+use crate::evidence;
 use crate::planted::Bug;
 
 /// Spends the capability and stores the values that COMMIT compares. Nothing is visible outside
@@ -117,13 +118,33 @@ fn check_reservation(
     }
     let holder = resource
         .and_then(|r| r.reserved_by)
-        .filter(|h| h != requester);
+        .filter(|h| h != requester && !overtakes(state, intent, h));
     match holder {
         Some(other) if holds(state, &other) && !Bug::ReservationIgnored.planted() => {
             Err(Refusal::ResourceReserved)
         }
         _ => Ok(()),
     }
+}
+
+/// Under an evidence rule, a lowering does not wait for a rise, and no change waits for one that has lost its evidence.
+/// The first activation voids the other change.
+fn overtakes(state: &Authority, intent: &SovereignActionIntentV1, holder: &TransactionId) -> bool {
+    let governance = state
+        .governance
+        .as_ref()
+        .filter(|it| it.evidence_rule().is_some() && !intent.action.is_external());
+    let held = state
+        .transactions
+        .get(holder)
+        .and_then(|it| state.intents.get(&it.transaction.binding.intent_digest));
+    governance.zip(held).is_some_and(|(governance, held)| {
+        let is_urgent = governance.is_lowered_by(&intent.payload)
+            && (held.intent.measured_optional.is_some()
+                || held.intent.payload.activates_at() > state.clock.state_time);
+        is_urgent && !Bug::LoweringWaits.planted()
+            || evidence::check_intent(state, &held.intent).is_err()
+    })
 }
 
 /// Whether a transaction still holds its resource and its share of the budget.

@@ -32,6 +32,7 @@ pub(super) fn block(it: &BlockV1) -> Vec<Term> {
         checks,
         boundary_version,
         contract_version,
+        risk_optional,
     } = it;
     let mut terms = vec![
         term("block", format!("{name} in {}", branch.repository)),
@@ -40,6 +41,7 @@ pub(super) fn block(it: &BlockV1) -> Vec<Term> {
         term("  boundary version", boundary_version),
         term("  contract version", contract_version),
     ];
+    terms.extend(risk_optional.map(|it| term("  risk of its cases", it)));
     terms.extend(checks.iter().flat_map(check));
     terms
 }

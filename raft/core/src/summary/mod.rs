@@ -6,6 +6,7 @@
 //! read and not a digest.
 
 mod checks;
+mod evidence;
 mod terms;
 
 use std::fmt::Write;
@@ -16,6 +17,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, IntentDigest};
+
+pub use evidence::{manifest_terms, measured_terms};
 
 /// The text about `intent`: one fact on each line, and a line feed at the end.
 pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> String {
@@ -56,6 +59,13 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
         line("CHANGES the definition of check", name);
     }
 
+    for (name, value) in intent
+        .measured_optional
+        .iter()
+        .flat_map(|it| measured_terms(it))
+    {
+        line(name, &value);
+    }
     line("risk", &intent.risk);
     line("tier", &intent.tier);
     line("mode", &intent.active_mode);
@@ -110,6 +120,8 @@ pub fn what(payload: &ActionPayload) -> String {
             KeyPayload::Revoke(old) => format!("revoke key {old}"),
         },
         ActionPayload::BlockChange(change) => block_change(change),
+        ActionPayload::EvidenceChange(Some(_)) => "set the evidence rule".to_owned(),
+        ActionPayload::EvidenceChange(None) => "REMOVE the evidence rule".to_owned(),
         ActionPayload::RosterChange(change) => roster_change(change),
         ActionPayload::VerifierSetChange(verifiers) => {
             let names: Vec<String> = verifiers
@@ -176,6 +188,11 @@ fn roster_change(change: &RosterPayload) -> String {
         RosterPayload::Readmit(id, it) => format!(
             "admit node {id} again, with the fingerprint {}",
             it.fingerprint()
+        ),
+        RosterPayload::Builds(it) => format!(
+            "replace the lists of builds: {} for nodes, {} for verifiers",
+            it.nodes.len(),
+            it.verifiers.len()
         ),
         RosterPayload::Promote(id) => format!("node {id} becomes a voter"),
         RosterPayload::Remove(id) => format!("node {id} leaves"),

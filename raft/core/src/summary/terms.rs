@@ -17,6 +17,7 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
 
 use super::checks::{block, check};
+use super::evidence::{listed_builds, rule};
 
 /// A term: its name and its value.
 pub(super) type Term = (&'static str, String);
@@ -46,6 +47,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
         },
         ActionPayload::RosterChange(change) => match &**change {
             RosterPayload::Join(it) => node(it),
+            RosterPayload::Builds(it) => listed_builds(it),
             RosterPayload::Readmit(_, it) => admission(Some(it)),
             RosterPayload::Promote(_) | RosterPayload::Remove(_) => Vec::new(),
         },
@@ -54,6 +56,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
             BlockPayload::Ratify(it) => block(it),
             BlockPayload::Archive(..) => Vec::new(),
         },
+        ActionPayload::EvidenceChange(it) => rule(it.as_deref()),
         ActionPayload::Call(it) => call(&it.call),
         ActionPayload::Land(_)
         | ActionPayload::ReleasePromote(_)
@@ -90,6 +93,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         protections,
         reserved_resources,
         blocks,
+        evidence_optional,
     } = it;
     let ends = expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339);
     let mut terms = vec![
@@ -124,6 +128,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     terms.extend(checks.iter().flat_map(check));
     terms.extend(protections.iter().flat_map(protection));
     terms.extend(blocks.iter().flat_map(block));
+    terms.extend(rule(evidence_optional.as_deref()));
     terms
 }
 
@@ -542,6 +547,7 @@ pub(super) fn of_root_act(it: &RootActV1) -> Vec<Term> {
         verifiers,
         sentinel,
         actuator,
+        builds,
     } = roster;
     let mut terms = vec![
         term("act of the root", number),
@@ -557,6 +563,7 @@ pub(super) fn of_root_act(it: &RootActV1) -> Vec<Term> {
     terms.extend(verifiers.iter().flat_map(verifier));
     terms.extend(party("sentinel", sentinel));
     terms.extend(party("actuator", actuator));
+    terms.extend(listed_builds(builds));
     let old = old_outbox_root_optional.map_or_else(|| "none".to_owned(), |it| it.to_string());
     terms.push(term("end of the old outbox", old));
     terms.extend(persons_optional.iter().flat_map(replaced_persons));
@@ -752,7 +759,7 @@ fn joined(items: impl Iterator<Item = String>) -> String {
     }
 }
 
-fn yes_or_no(holds: bool) -> &'static str {
+pub(super) fn yes_or_no(holds: bool) -> &'static str {
     if holds { "yes" } else { "no" }
 }
 

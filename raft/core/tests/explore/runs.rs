@@ -307,6 +307,7 @@ fn ratify(world: &mut World, path: &str) {
         }],
         boundary_version: 0,
         contract_version: 0,
+        risk_optional: None,
     });
     world.make_change(ActionPayload::BlockChange(Box::new(BlockPayload::Ratify(
         block,

@@ -69,6 +69,8 @@ impl Shape {
             gates: _,
             // The same for blocks. `runs.rs` explores them.
             block_receipts: _,
+            // These organisms have no evidence rule and no release.
+            evidence: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

@@ -60,6 +60,7 @@ fn roster(voters: u64) -> RosterV1 {
         verifiers: vec![],
         sentinel: party.clone(),
         actuator: party,
+        builds: Default::default(),
     }
 }
 

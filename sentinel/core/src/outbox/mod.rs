@@ -464,6 +464,7 @@ impl Outbox {
             | Event::CheckRequested(..)
             | Event::CheckReported(..)
             | Event::GateReported(..)
+            | Event::Evidence(..)
             | Event::HeadAdopted(..)
             | Event::RepositoryAdded(..) => {}
         }

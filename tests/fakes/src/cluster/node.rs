@@ -319,6 +319,10 @@ impl Authority for Node {
         Ok(Response::new(Default::default()))
     }
 
+    async fn evidence(&self, _: Request<v1::EvidenceRequest>) -> Answer<v1::EvidenceResponse> {
+        Ok(Response::new(Default::default()))
+    }
+
     async fn presence(&self, _: Request<v1::PresenceRequest>) -> Answer<v1::PresenceResponse> {
         Err(Status::unimplemented("as a node of an earlier build"))
     }

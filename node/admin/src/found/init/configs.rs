@@ -67,7 +67,8 @@ pub(super) fn write(
     shape: &Shape,
 ) -> Result<(), Failure> {
     let roster = &genesis.roster;
-    let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len(), shape.crew.len())?;
+    let crew = shape.crew.len() + shape.more_runners.len();
+    let mut ports = Ports::free(roster.nodes.len(), roster.verifiers.len(), crew)?;
     if let Some(host_of) = shape.host_of {
         ports.move_to_hosts(roster, host_of);
     }
@@ -309,7 +310,7 @@ struct Ports {
     actuator: [SocketAddr; 3],
     /// Address for diagnostics of the gate's service.
     gate: SocketAddr,
-    /// The diagnostics of the runner service, and of each worker and reviewer.
+    /// The diagnostics of each runner, worker and reviewer.
     runners: Vec<SocketAddr>,
 }
 

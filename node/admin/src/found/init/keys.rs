@@ -46,15 +46,20 @@ pub(super) fn role(kind: ActorKind) -> Role {
 /// [`Failure`] if a record cannot be read, or if its person's name cannot be used.
 pub(super) fn read_passkeys(
     files: &[PathBuf],
-    more_agents: &[&str],
+    more_services: &[(&str, ActorKind)],
 ) -> Result<Vec<HumanKeyV1>, Failure> {
     let keys: Vec<HumanKeyV1> = files
         .iter()
         .map(|file| key_record(file))
         .collect::<Result<_, _>>()?;
-    let is_service = |name: &str| SERVICES.iter().any(|(service, _)| *service == name);
+    let is_service = |name: &str| {
+        SERVICES
+            .iter()
+            .chain(more_services)
+            .any(|(service, _)| *service == name)
+    };
     let mut names = keys.iter().map(|key| key.subject_id.as_str());
-    match names.find(|name| name.contains('/') || is_service(name) || more_agents.contains(name)) {
+    match names.find(|name| name.contains('/') || is_service(name)) {
         None => Ok(keys),
         Some(name) => {
             let text = format!("a person of a development organism cannot be named {name}");
@@ -166,12 +171,11 @@ impl Maker<'_> {
     /// All subjects, and the keys of the persons among them.
     fn subjects(
         &mut self,
-        more_agents: &[&str],
+        more_services: &[(&str, ActorKind)],
         passkeys: Vec<HumanKeyV1>,
     ) -> Result<(Vec<Subject>, Vec<HumanKeyV1>), Failure> {
         let mut subjects = Vec::new();
-        let more_agents = more_agents.iter().map(|it| (*it, ActorKind::Agent));
-        for (service, kind) in SERVICES.into_iter().chain(more_agents) {
+        for &(service, kind) in SERVICES.iter().chain(more_services) {
             subjects.push(self.subject(SubjectId(name(service)?), kind)?);
         }
         let persons = passkeys.iter().map(|key| key.subject_id.clone());
@@ -199,12 +203,12 @@ impl Keys {
     pub(super) fn create(
         folder: &Path,
         nodes: u8,
-        more_agents: &[&str],
+        more_services: &[(&str, ActorKind)],
         passkeys: Vec<HumanKeyV1>,
     ) -> Result<Keys, Failure> {
         let rng = world::rng();
         let mut maker = Maker { folder, rng };
-        let (subjects, human_keys) = maker.subjects(more_agents, passkeys)?;
+        let (subjects, human_keys) = maker.subjects(more_services, passkeys)?;
         Ok(Keys {
             root: maker.key(Path::new("authority"), "root.key")?,
             nodes: (1..=nodes)

@@ -34,6 +34,7 @@ async fn rejects_a_hidden_block_and_a_wrong_resolution_hash() {
             checks: checks[1..].to_vec(),
             boundary_version: 1,
             contract_version: 1,
+            risk_optional: None,
         };
         let mut scope = block.resolve(&["pay".to_owned()], "");
         lie(&mut scope);

@@ -9,6 +9,7 @@ use redlatch_types::{Canonical, Digest, MissionNumber, Refusal, SubjectId};
 
 use super::{LiveMission, check_worker, ensure, runs};
 use crate::authority::Authority;
+use crate::evidence::check_release_terms;
 use crate::mission::Missions;
 
 /// Accepts a complete brief under the next number.
@@ -29,6 +30,13 @@ pub(super) fn draft(
     let has_room = live < MISSIONS_LIVE_MAX && drafts < MISSION_DRAFTS_PER_SUBJECT_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     check_worker(governance, &brief.agent)?;
+    if let Some(manifest) = brief.manifest() {
+        check_release_terms(
+            governance,
+            &manifest.terms,
+            [&proposer.subject_id, &brief.agent],
+        )?;
+    }
     brief
         .steps
         .iter()

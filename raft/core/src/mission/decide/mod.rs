@@ -365,10 +365,12 @@ pub(crate) fn check_proposal(
     // A mission that only proves its readiness changes nothing yet.
     ensure(live.has_slot(), Refusal::WrongState)?;
     let (position, contract) = live.current()?;
+    let is_current = contract.landing_optional == Some(resource.id());
     if let Some(land) = proposal.payload.land() {
-        let is_current = contract.landing_optional == Some(resource.id());
         ensure(is_current, Refusal::StaleScope)?;
         runs::check_landing(mission, land, &proposal.waived_checks)?;
+    }
+    if is_current {
         // Otherwise the outcome of the first landing would prove nothing.
         let lands = position.landing.is_some_and(|it| is_in_flight(state, &it));
         return ensure(!lands, Refusal::ResourceReserved);
@@ -387,7 +389,9 @@ pub(crate) fn check_intent_step(
     // A mission that is not open has no intents. One from before the feature level of missions can
     // have the same name.
     let open = mission_of(state, intent).filter(|(it, _)| state.mission_in_slot() == Some(*it));
-    let (Some((_, mission)), Some(land)) = (open, intent.payload.land()) else {
+    let is_promotion = intent.promoted_manifest().is_some();
+    let land = intent.payload.land();
+    let Some((_, mission)) = open.filter(|_| land.is_some() || is_promotion) else {
         return Ok(());
     };
     let is_current = mission
@@ -395,5 +399,7 @@ pub(crate) fn check_intent_step(
         .last()
         .is_none_or(|it| it.landing == Some(intent.digest()));
     ensure(is_current, Refusal::StaleScope)?;
-    runs::check_landing(mission, land, &intent.waived_checks)
+    land.map_or(Ok(()), |land| {
+        runs::check_landing(mission, land, &intent.waived_checks)
+    })
 }

@@ -282,6 +282,10 @@ impl<'a> Context<'a> {
         let is_free = |it: &&SubjectId| !self.is_stopped(&terms.branch.repository, it);
         reviewers.find(is_free)?;
         let worker = workers.find(is_free)?.clone();
+        let now = self.state.clock.state_time;
+        if progress.runs > 0 && !self.governance.may_retry(&worker, &terms.branch, now) {
+            return self.call_founder(Stall::Attempts);
+        }
         if worker != mission.agent {
             return Some(MissionChange::Assigned(worker));
         }

@@ -1,0 +1,431 @@
+//! The evidence rule: what a higher tier, a higher mode and a release must show.
+//!
+//! ```text
+//!   persons ──EvidenceRuleV1──▶ constitution
+//!   proposer ──CohortV1──▶ journal ──▶ two runners ──MeasurementV1──▶ journal ──MeasuredV1──▶ intent
+//! ```
+
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::base::{ActionClass, AuthorityVariant, RiskClass, Text, words};
+use super::gate::GateReceiptV1;
+use super::governance::{AutonomyGrantV1, ResourceScope};
+use super::intent::SovereignActionIntentV1;
+use super::release::{BadRelease, ManifestV1, ReleaseTermsV1};
+use super::root::JournalHeadV1;
+use super::run::ReviewV1;
+use super::step_terms::{ensure, is_set};
+use crate::bytes::Digest;
+use crate::codec::Canonical;
+use crate::ids::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
+use crate::limits::{CASES_MAX, DAY_MS, EVIDENCE_SECONDS_MAX, RELEASES_MAX, RUN_PARTIES_MAX};
+
+/// A rate of 100%, in parts per million.
+pub const MILLION: u64 = 1_000_000;
+/// The sentinel's signal with which runners report an agent that has too many errors.
+pub const DEMOTION_SIGNAL: &str = "autonomy/errors";
+const DAY_SECONDS: u64 = DAY_MS / 1_000;
+
+words! {
+    /// What a subject is measured as.
+    CaseRole {
+        /// A case is an action of the subject that persons have decided.
+        1 Agent "agent",
+        /// A case is a sealed verdict of the subject, beside the persons' decision.
+        2 Reviewer "reviewer",
+    }
+}
+
+/// The numbers that a subject must reach. After any change the cases begin again.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct MetricSpecV1 {
+    /// Fewest cases.
+    #[n(0)]
+    pub cases_min: u64,
+    /// Fewest approvals among them.
+    #[n(1)]
+    pub approvals_min: u64,
+    /// Fewest cases that touch a block of high risk.
+    #[n(2)]
+    pub high_risk_min: u64,
+    /// The one-sided 95% upper bound of the error rate must be below this, in parts per million.
+    #[n(3)]
+    pub error_ppm_max: u64,
+    /// How long an effect must stand before it is a case. An error counts at once, and at any later time.
+    #[n(4)]
+    pub reversal_seconds: u64,
+    /// How long a measurement counts.
+    #[n(5)]
+    pub valid_seconds: u64,
+}
+
+/// The evidence that grants, modes and releases need. Only persons change it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct EvidenceRuleV1 {
+    /// The runners that measure. A measurement needs two, of different persons.
+    #[n(0)]
+    pub runners: Vec<SubjectId>,
+    /// What an agent must reach.
+    #[n(1)]
+    pub agent_spec: MetricSpecV1,
+    /// What a reviewer must reach.
+    #[n(2)]
+    pub reviewer_spec: MetricSpecV1,
+    /// The reviewers that are measured.
+    #[n(3)]
+    pub reviewers: Vec<SubjectId>,
+    /// Whether these reviewers seal a verdict on each landing that persons decide. Otherwise they have no cases.
+    #[n(4)]
+    pub hides_verdicts: bool,
+    /// How many actions a grant allows at first, after it has risen to A3 or above.
+    #[n(5)]
+    pub canary_actions: u64,
+    /// How long these actions must stand without an error before the whole budget applies.
+    #[n(6)]
+    pub canary_seconds: u64,
+    /// The shortest time from the proposal of a higher mode to its activation.
+    #[n(7)]
+    pub mode_delay_seconds: u64,
+    /// The release whose latest candidate must have passed its gates and its review before a mode rises.
+    #[n(8)]
+    pub mode_release_optional: Option<Name>,
+    /// The releases that can be promoted, ascending by name.
+    #[n(9)]
+    pub releases: Vec<ReleaseTermsV1>,
+}
+
+/// The subject, actions, risks and resources that a measurement is about.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CohortV1 {
+    /// The measured subject.
+    #[n(0)]
+    pub subject_id: SubjectId,
+    /// What it is measured as.
+    #[n(1)]
+    pub role: CaseRole,
+    /// The actions.
+    #[n(2)]
+    pub action_classes: Vec<ActionClass>,
+    /// The risks, as the registry assigns them.
+    #[n(3)]
+    pub risk_domains: Vec<RiskClass>,
+    /// The resources.
+    #[n(4)]
+    pub resources: Vec<ResourceScope>,
+}
+
+/// The cases of one action on one set of resources. Each commit counts once.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CaseCountsV1 {
+    /// All cases.
+    #[n(0)]
+    pub cases: u64,
+    /// The cases that persons have approved. For a reviewer: those that the reviewer has approved.
+    #[n(1)]
+    pub approvals: u64,
+    /// The cases that were declined, rolled back or marked as wrong. For a reviewer: only among its approvals.
+    #[n(2)]
+    pub errors: u64,
+    /// The cases that touch a block of high risk.
+    #[n(3)]
+    pub high_risk: u64,
+    /// Actions that are no cases yet, because their reversal window is open or their verdict is sealed.
+    #[n(4)]
+    pub pending: u64,
+    /// An agent's latest actions, including those that no person has decided.
+    #[n(5)]
+    pub recent: u64,
+    /// The errors among them.
+    #[n(6)]
+    pub recent_errors: u64,
+}
+
+/// What a runner has counted in the journal. It follows from the leaves before its request.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct MeasurementV1 {
+    /// What was measured.
+    #[n(0)]
+    pub cohort: CohortV1,
+    /// Digest of the spec.
+    #[n(1)]
+    pub spec_digest: Digest,
+    /// Event id of the request.
+    #[n(2)]
+    pub request_id: EventId,
+    /// Position of the leaf that has ratified the spec, or of the agent's last demotion if that is later.
+    #[n(3)]
+    pub first_leaf: u64,
+    /// Size and root of the journal before the request.
+    #[n(4)]
+    pub end: JournalHeadV1,
+    /// The counts for each of [`CohortV1::parts`].
+    #[n(5)]
+    pub counts: Vec<CaseCountsV1>,
+    /// State time from which it no longer counts.
+    #[n(6)]
+    pub expires_at: u64,
+}
+
+/// The evidence of an intent, as the journal found it at the freeze.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct MeasuredV1 {
+    /// Whether the constitution has an evidence rule.
+    #[n(0)]
+    pub has_rule: bool,
+    /// The measurements on which two runners agree.
+    #[n(1)]
+    pub measurements: Vec<MeasurementV1>,
+    /// The candidate that has passed its required gates and its review.
+    #[n(2)]
+    pub manifest_optional: Option<ManifestV1>,
+}
+
+/// A client's command about evidence. No act permits anything by itself.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+pub enum EvidenceActV1 {
+    /// Ask the runners to measure, up to the leaf of this command.
+    #[n(1)]
+    Request(#[n(0)] CohortV1),
+    /// A runner answers the last request.
+    #[n(2)]
+    Measure(#[n(0)] Box<MeasurementV1>),
+    /// A person says that this action of this agent was wrong, and why.
+    #[n(3)]
+    MarkWrong(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Text),
+    /// A reviewer records [`ReviewV1::seal`] of a landing, before any person has answered.
+    #[n(4)]
+    Seal(#[n(0)] IntentDigest, #[n(1)] Digest),
+    /// The reviewer shows that verdict after the decision, with the salt.
+    #[n(5)]
+    Reveal(#[n(0)] IntentDigest, #[n(1)] ReviewV1, #[n(2)] Digest),
+    /// A runner reports a gate of this mission's release.
+    #[n(6)]
+    Gate(#[n(0)] MissionNumber, #[n(1)] Box<GateReceiptV1>),
+    /// A reviewer has judged this mission's release, whose manifest has this digest.
+    #[n(7)]
+    Review(#[n(0)] MissionNumber, #[n(1)] Digest, #[n(2)] ReviewV1),
+}
+
+/// Why a constitution cannot have an evidence rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum BadRule {
+    /// `runners` or `reviewers`.
+    #[error("it can list {RUN_PARTIES_MAX} runners and as many reviewers, each once")]
+    Parties,
+    /// A count of a spec.
+    #[error(
+        "it needs 1 to {CASES_MAX} cases, with at least 1 approval, and no more approvals or high-risk cases than cases"
+    )]
+    Counts,
+    /// `error_ppm_max`.
+    #[error("the bound of the error rate must be above 0% and below 100%")]
+    Bound,
+    /// A duration.
+    #[error(
+        "each time can be {EVIDENCE_SECONDS_MAX} seconds, and a measurement must outlast the delay of a mode"
+    )]
+    Times,
+    /// `canary_actions`.
+    #[error("the canary must allow at least 1 action")]
+    Canary,
+    /// `releases` or `mode_release_optional`.
+    #[error(
+        "it can list {RELEASES_MAX} releases, ascending by name, and the release for modes must be among them"
+    )]
+    Releases,
+    /// One of `releases`.
+    #[error(transparent)]
+    Release(#[from] BadRelease),
+}
+
+impl MetricSpecV1 {
+    /// The default for agents.
+    pub const AGENT: MetricSpecV1 = MetricSpecV1 {
+        cases_min: 60,
+        approvals_min: 60,
+        high_risk_min: 0,
+        error_ppm_max: 50_000,
+        reversal_seconds: DAY_SECONDS,
+        valid_seconds: 7 * DAY_SECONDS,
+    };
+    /// The default for reviewers.
+    pub const REVIEWER: MetricSpecV1 = MetricSpecV1 {
+        cases_min: 200,
+        high_risk_min: 30,
+        ..MetricSpecV1::AGENT
+    };
+
+    /// The digest that measurements name.
+    pub fn digest(&self) -> Digest {
+        Digest::of(&self.to_canonical())
+    }
+
+    /// The end of a measurement that was requested at this state time.
+    pub fn expiry(&self, requested_at: u64) -> u64 {
+        requested_at.saturating_add(self.valid_seconds.saturating_mul(1_000))
+    }
+}
+
+impl EvidenceRuleV1 {
+    /// The default rule, with these measuring runners.
+    pub fn new(runners: Vec<SubjectId>) -> EvidenceRuleV1 {
+        EvidenceRuleV1 {
+            runners,
+            agent_spec: MetricSpecV1::AGENT,
+            reviewer_spec: MetricSpecV1::REVIEWER,
+            reviewers: Vec::new(),
+            hides_verdicts: false,
+            canary_actions: 5,
+            canary_seconds: DAY_SECONDS,
+            mode_delay_seconds: DAY_SECONDS,
+            mode_release_optional: None,
+            releases: Vec::new(),
+        }
+    }
+
+    /// The spec for a role.
+    pub fn spec(&self, role: CaseRole) -> &MetricSpecV1 {
+        match role {
+            CaseRole::Agent => &self.agent_spec,
+            CaseRole::Reviewer => &self.reviewer_spec,
+        }
+    }
+
+    /// Whether the rule relies on this subject's key.
+    pub fn lists(&self, subject: &SubjectId) -> bool {
+        let of_releases = self
+            .releases
+            .iter()
+            .flat_map(|it| [&it.runners, &it.reviewers]);
+        of_releases
+            .chain([&self.runners, &self.reviewers])
+            .any(|it| it.contains(subject))
+    }
+
+    /// Checks the fields.
+    ///
+    /// # Errors
+    /// [`BadRule`] names the first invalid field.
+    pub fn validate(&self) -> Result<(), BadRule> {
+        for parties in [&self.runners, &self.reviewers] {
+            ensure(
+                parties.is_empty() || is_set(parties, RUN_PARTIES_MAX),
+                BadRule::Parties,
+            )?;
+        }
+        for spec in [&self.agent_spec, &self.reviewer_spec] {
+            let are_counts = spec.cases_min <= CASES_MAX
+                && (1..=spec.cases_min).contains(&spec.approvals_min)
+                && spec.high_risk_min <= spec.cases_min;
+            ensure(are_counts, BadRule::Counts)?;
+            ensure((1..MILLION).contains(&spec.error_ppm_max), BadRule::Bound)?;
+            let longest = spec
+                .valid_seconds
+                .max(spec.reversal_seconds)
+                .max(self.canary_seconds);
+            ensure(
+                longest <= EVIDENCE_SECONDS_MAX && self.mode_delay_seconds < spec.valid_seconds,
+                BadRule::Times,
+            )?;
+        }
+        ensure(self.canary_actions > 0, BadRule::Canary)?;
+        let is_listed = |name: &Name| self.releases.iter().any(|it| it.name == *name);
+        let are_releases = self.releases.len() <= RELEASES_MAX
+            && self.releases.is_sorted_by(|a, b| a.name < b.name)
+            && self.mode_release_optional.iter().all(is_listed);
+        ensure(are_releases, BadRule::Releases)?;
+        Ok(self
+            .releases
+            .iter()
+            .try_for_each(ReleaseTermsV1::validate)?)
+    }
+}
+
+impl CohortV1 {
+    /// The cohort of a grant. It has neither tier nor mode, so one set of cases serves them all.
+    pub fn of_grant(grant: &AutonomyGrantV1) -> CohortV1 {
+        CohortV1 {
+            subject_id: grant.subject_id.clone(),
+            role: CaseRole::Agent,
+            action_classes: grant.action_classes.clone(),
+            risk_domains: grant.risk_domains.clone(),
+            resources: grant.resource_environment_scope.clone(),
+        }
+    }
+
+    /// All landings in one repository. Reviewers are measured in these cohorts.
+    pub fn of_landings(subject: &SubjectId, role: CaseRole, repository: &Name) -> CohortV1 {
+        let refs = ResourceScope {
+            repository: repository.clone(),
+            ref_prefix: Text::lossy("refs/"),
+        };
+        CohortV1 {
+            subject_id: subject.clone(),
+            role,
+            action_classes: vec![ActionClass::Land],
+            risk_domains: vec![RiskClass::Low],
+            resources: vec![refs],
+        }
+    }
+
+    /// Each action with each set of resources. Every part needs cases of its own.
+    pub fn parts(&self) -> impl Iterator<Item = (ActionClass, &ResourceScope)> {
+        self.action_classes
+            .iter()
+            .flat_map(|action| self.resources.iter().map(move |it| (*action, it)))
+    }
+
+    /// Digest of the canonical bytes.
+    pub fn digest(&self) -> Digest {
+        Digest::of(&self.to_canonical())
+    }
+}
+
+impl CaseCountsV1 {
+    /// The denominator of the error rate. A reviewer can only err by approving.
+    pub fn trials(&self, role: CaseRole) -> u64 {
+        match role {
+            CaseRole::Agent => self.cases,
+            CaseRole::Reviewer => self.approvals,
+        }
+    }
+}
+
+impl EvidenceActV1 {
+    /// A short, stable name for lists and logs.
+    pub fn word(&self) -> &'static str {
+        match self {
+            EvidenceActV1::Request(_) => "request",
+            EvidenceActV1::Measure(_) => "measure",
+            EvidenceActV1::MarkWrong(..) => "mark_wrong",
+            EvidenceActV1::Seal(..) => "seal",
+            EvidenceActV1::Reveal(..) => "reveal",
+            EvidenceActV1::Gate(..) => "gate",
+            EvidenceActV1::Review(..) => "review",
+        }
+    }
+}
+
+impl SovereignActionIntentV1 {
+    /// The candidate that the action promotes. The journal has found its gates and its review passed.
+    pub fn promoted_manifest(&self) -> Option<&ManifestV1> {
+        let manifest = self.measured_optional.as_ref()?.manifest_optional.as_ref();
+        manifest.filter(|_| self.action == ActionClass::ReleasePromote)
+    }
+
+    /// The agent for which the action counts. The holder of a grant answers for its delegates.
+    pub fn measured_subject(&self) -> &SubjectId {
+        match self.required_authority_variant == AuthorityVariant::Human {
+            true => &self.caller_subject_id,
+            false => &self.decision_subject_id,
+        }
+    }
+}

@@ -1,0 +1,380 @@
+//! Releases. A manifest names every file of a candidate, and everything else names the manifest's digest (M1-I10).
+//!
+//! ```text
+//!   manifest ─▶ mission ─▶ gates and rehearsal ─▶ review ─▶ canary ─▶ stable
+//! ```
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use minicbor::{Decode, Encode};
+
+use super::action::{ExternalResource, GitRef};
+use super::base::{LongText, Text, words};
+use super::mission::{BriefV1, ContractV1, ProofMethod, StepPhase};
+use super::step_terms::{StepTermsV1, ensure, is_set};
+use crate::bytes::{Bytes, Digest};
+use crate::codec::Canonical;
+use crate::ids::{Name, SubjectId};
+use crate::limits::{
+    CHECK_SECONDS_MAX, RELEASE_BYTES_MAX, RELEASE_LISTED_MAX, RELEASE_TERMS_BYTES_MAX,
+    RUN_PARTIES_MAX,
+};
+
+/// How the path of every channel begins.
+pub const RELEASES: &str = "releases/";
+/// Most bytes of a version, or of a file's name.
+const WORD_LEN_MAX: usize = 128;
+
+words! {
+    /// Where a release is promoted to, in this order.
+    ReleaseChannel {
+        /// A few users get it.
+        1 Canary "canary",
+        /// All users get it.
+        2 Stable "stable",
+    }
+}
+
+/// A named check of a release.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReleaseGateV1 {
+    /// Its name.
+    #[n(0)]
+    pub name: Name,
+    /// What it shows, or why it cannot run.
+    #[n(1)]
+    pub about: Text,
+    /// The command, for `/bin/sh`. A gate without one is not required, and always shows as not run.
+    #[n(2)]
+    pub command_optional: Option<Text>,
+}
+
+/// What every candidate of one product must pass, and who says so.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReleaseTermsV1 {
+    /// Name of the product.
+    #[n(0)]
+    pub name: Name,
+    /// The branch that must contain a candidate's commit.
+    #[n(1)]
+    pub branch: GitRef,
+    /// The realm of the effector that keeps and promotes the files.
+    #[n(2)]
+    pub realm: Name,
+    /// The gates, in the order in which they run.
+    #[n(3)]
+    pub gates: Vec<ReleaseGateV1>,
+    /// The gate that rehearses the upgrade and the rollback.
+    #[n(4)]
+    pub rehearsal: Name,
+    /// Name of the claim that every gate has passed and the release is ratified. It is none of `gates`.
+    #[n(5)]
+    pub final_gate: Name,
+    /// How long each gate and the review may run.
+    #[n(6)]
+    pub time_limit_seconds: u64,
+    /// The runners whose receipts count.
+    #[n(7)]
+    pub runners: Vec<SubjectId>,
+    /// The reviewers. One must approve, and none may object.
+    #[n(8)]
+    pub reviewers: Vec<SubjectId>,
+    /// The hosts of the providers that may see the code.
+    #[n(9)]
+    pub hosts: Vec<Name>,
+}
+
+/// One file of a candidate.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ReleaseFileV1 {
+    /// Its name, without a folder.
+    #[n(0)]
+    pub name: Text,
+    /// SHA-256 of its content.
+    #[n(1)]
+    pub digest: Digest,
+    /// Its size.
+    #[n(2)]
+    pub bytes: u64,
+}
+
+/// A release candidate.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct ManifestV1 {
+    /// What it must pass.
+    #[n(0)]
+    pub terms: ReleaseTermsV1,
+    /// Its version, for people.
+    #[n(1)]
+    pub version: Text,
+    /// Full object id of its commit.
+    #[n(2)]
+    pub commit: Bytes,
+    /// What users get.
+    #[n(3)]
+    pub artifacts: Vec<ReleaseFileV1>,
+    /// The software bill of materials.
+    #[n(4)]
+    pub sbom: ReleaseFileV1,
+    /// The in-toto statement about the artifacts.
+    #[n(5)]
+    pub provenance: ReleaseFileV1,
+    /// How to go back.
+    #[n(6)]
+    pub rollback_plan: ReleaseFileV1,
+    /// Digest of the effector's definition that promotes it.
+    #[n(7)]
+    pub definition_digest: Digest,
+    /// When it was written. A second try with the same files is another candidate.
+    #[n(8)]
+    pub created_at: u64,
+}
+
+/// Why terms or a manifest are invalid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum BadRelease {
+    /// `gates` or `final_gate`.
+    #[error(
+        "a release can have {RELEASE_LISTED_MAX} gates, each with a name of its own and no empty command"
+    )]
+    Gates,
+    /// `rehearsal`.
+    #[error("the rehearsal must be a gate with a command")]
+    Rehearsal,
+    /// `time_limit_seconds`.
+    #[error("the time limit must be 1 to {CHECK_SECONDS_MAX} seconds")]
+    TimeLimit,
+    /// `runners` or `reviewers`.
+    #[error(
+        "a release needs 1 to {RUN_PARTIES_MAX} different runners, and 1 to {RUN_PARTIES_MAX} different reviewers"
+    )]
+    Parties,
+    /// The size of the terms.
+    #[error(
+        "the gates and parties of a release can have {RELEASE_TERMS_BYTES_MAX} bytes: move long commands into scripts"
+    )]
+    Size,
+    /// `branch` or `commit`.
+    #[error("a release needs a full ref and the full id of a commit")]
+    Commit,
+    /// `version`, or the name of a file.
+    #[error(
+        "a version or file name has 1 to {WORD_LEN_MAX} letters, digits and ._+~@-, and begins with a letter or digit"
+    )]
+    Word,
+    /// The files.
+    #[error(
+        "a release needs an artifact, and can have {RELEASE_LISTED_MAX} files with different names, none empty, of {RELEASE_BYTES_MAX} bytes in all"
+    )]
+    Files,
+    /// The steps of the mission.
+    #[error(
+        "a mission promotes one manifest, first to canary and then to stable, in steps without workers"
+    )]
+    Steps,
+}
+
+impl ReleaseTermsV1 {
+    /// The resource of a channel. Its head is the digest of a manifest.
+    pub fn resource(&self, channel: ReleaseChannel) -> ExternalResource {
+        ExternalResource {
+            realm: self.realm.clone(),
+            path: Text::lossy(&format!("{RELEASES}{}/{channel}", self.name)),
+        }
+    }
+
+    /// The channel that a resource is.
+    pub fn channel_of(&self, resource: &ExternalResource) -> Option<ReleaseChannel> {
+        ReleaseChannel::ALL
+            .iter()
+            .copied()
+            .find(|it| self.resource(*it) == *resource)
+    }
+
+    /// Name and command of each gate that must pass.
+    pub fn required(&self) -> impl Iterator<Item = (&Name, &Text)> {
+        self.gates
+            .iter()
+            .filter_map(|it| Some((&it.name, it.command_optional.as_ref()?)))
+    }
+
+    /// Checks the fields.
+    ///
+    /// # Errors
+    /// [`BadRelease`] names the first invalid field.
+    pub fn validate(&self) -> Result<(), BadRelease> {
+        let names = Vec::from_iter(
+            self.gates
+                .iter()
+                .map(|it| &it.name)
+                .chain([&self.final_gate]),
+        );
+        let has_commands = self
+            .required()
+            .all(|(_, it)| !it.as_str().trim().is_empty());
+        ensure(
+            is_set(&names, RELEASE_LISTED_MAX) && has_commands,
+            BadRelease::Gates,
+        )?;
+        ensure(
+            self.required().any(|(it, _)| *it == self.rehearsal),
+            BadRelease::Rehearsal,
+        )?;
+        ensure(
+            (1..=CHECK_SECONDS_MAX).contains(&self.time_limit_seconds),
+            BadRelease::TimeLimit,
+        )?;
+        ensure(
+            is_set(&self.runners, RUN_PARTIES_MAX) && is_set(&self.reviewers, RUN_PARTIES_MAX),
+            BadRelease::Parties,
+        )?;
+        ensure(
+            self.branch.reference.as_str().starts_with("refs/"),
+            BadRelease::Commit,
+        )?;
+        ensure(
+            self.to_canonical().len() <= RELEASE_TERMS_BYTES_MAX,
+            BadRelease::Size,
+        )
+    }
+}
+
+/// Whether a text is safe as a file's name and as a program's argument.
+fn is_word(text: &Text) -> bool {
+    let text = text.as_str();
+    text.len() <= WORD_LEN_MAX
+        && text.starts_with(|it: char| it.is_ascii_alphanumeric())
+        && text
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || b"._+~@-".contains(&it))
+}
+
+impl ManifestV1 {
+    /// The digest that receipts, reviews and promotions name.
+    pub fn digest(&self) -> Digest {
+        Digest::of(&self.to_canonical())
+    }
+
+    /// The head of a channel that has this candidate.
+    pub fn head(&self) -> Bytes {
+        Bytes(self.digest().0.to_vec())
+    }
+
+    /// The artifacts, and the three files about them.
+    pub fn files(&self) -> impl Iterator<Item = &ReleaseFileV1> {
+        self.artifacts
+            .iter()
+            .chain([&self.sbom, &self.provenance, &self.rollback_plan])
+    }
+
+    /// The digests of all files, ascending and without repeats. The receipt of a passed gate has exactly these.
+    pub fn file_digests(&self) -> Vec<Digest> {
+        Vec::from_iter(BTreeSet::from_iter(self.files().map(|it| it.digest)))
+    }
+
+    /// Checks the fields.
+    ///
+    /// # Errors
+    /// [`BadRelease`] names the first invalid field.
+    pub fn validate(&self) -> Result<(), BadRelease> {
+        self.terms.validate()?;
+        ensure(matches!(self.commit.0.len(), 20 | 32), BadRelease::Commit)?;
+        ensure(
+            is_word(&self.version) && self.files().all(|it| is_word(&it.name)),
+            BadRelease::Word,
+        )?;
+        // Some file systems ignore letter case.
+        let names = Vec::from_iter(self.files().map(|it| it.name.as_str().to_lowercase()));
+        let bytes = self.files().map(|it| it.bytes).fold(0, u64::saturating_add);
+        let are_files = !self.artifacts.is_empty()
+            && is_set(&names, RELEASE_LISTED_MAX)
+            && self.files().all(|it| it.bytes > 0)
+            && bytes <= RELEASE_BYTES_MAX;
+        ensure(are_files, BadRelease::Files)
+    }
+
+    fn places(&self) -> impl Iterator<Item = &Name> {
+        self.terms
+            .hosts
+            .iter()
+            .chain([&self.terms.realm, &self.terms.branch.repository])
+    }
+
+    /// The mission that promotes this candidate. After the deadline of a step the journal calls a founder.
+    pub fn brief(&self, agent: SubjectId, deadline_seconds: Option<u64>) -> BriefV1 {
+        let title = format!("{} {}", self.terms.name, self.version);
+        let step = |phase, channel: ReleaseChannel| ContractV1 {
+            phase,
+            claim: Text::lossy(&format!("{title} is in {channel}")),
+            method: ProofMethod::Landing,
+            place: self.terms.realm.clone(),
+            target: self.terms.resource(channel).path,
+            expected: Text::lossy("done"),
+            verifiers: Vec::new(),
+            task_optional: None,
+            terms: StepTermsV1 {
+                release_optional: Some(Box::new(self.clone())),
+                deadline_seconds_optional: deadline_seconds,
+                ..StepTermsV1::default()
+            },
+        };
+        BriefV1 {
+            goal: LongText::lossy(&format!("Release {title}")),
+            steps: vec![
+                step(StepPhase::Work, ReleaseChannel::Canary),
+                step(StepPhase::Acceptance, ReleaseChannel::Stable),
+            ],
+            agent,
+            contacts: Vec::new(),
+            budget: 0,
+            places: Vec::from_iter(BTreeSet::from_iter(self.places().cloned())),
+            supersedes_optional: None,
+        }
+    }
+}
+
+impl BriefV1 {
+    /// The candidate, if the mission is a release.
+    pub fn manifest(&self) -> Option<&ManifestV1> {
+        self.steps
+            .iter()
+            .find_map(|it| it.terms.release_optional.as_deref())
+    }
+
+    pub(super) fn check_release(&self) -> Result<(), BadRelease> {
+        let Some(manifest) = self.manifest() else {
+            return Ok(());
+        };
+        manifest.validate()?;
+        let channels = self.steps.iter().filter_map(|step| {
+            let is_same = step.terms.release_optional.as_deref()? == manifest;
+            Some(
+                step.channel()
+                    .filter(|_| is_same)
+                    .and_then(|it| manifest.terms.channel_of(&it)),
+            )
+        });
+        let are_steps = channels.eq(ReleaseChannel::ALL.iter().copied().map(Some));
+        ensure(
+            are_steps && manifest.places().all(|it| self.places.contains(it)),
+            BadRelease::Steps,
+        )
+    }
+}
+
+impl ContractV1 {
+    /// The channel that must get the candidate, if a promotion proves the contract.
+    pub fn channel(&self) -> Option<ExternalResource> {
+        let is_promotion =
+            self.method == ProofMethod::Landing && self.terms.release_optional.is_some();
+        is_promotion.then(|| ExternalResource {
+            realm: self.place.clone(),
+            path: self.target.clone(),
+        })
+    }
+}

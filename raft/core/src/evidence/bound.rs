@@ -1,0 +1,192 @@
+//! The one-sided 95% upper bound of an error rate (Clopper and Pearson), in integers so that all replicas agree.
+
+use redlatch_types::limits::CASES_MAX;
+use redlatch_types::records::{CaseCountsV1, CaseRole, MILLION, MetricSpecV1};
+
+/// The weight of the observed number of errors. The other binomial terms are relative to it.
+const UNIT: u128 = 1 << 52;
+/// A weight so small that it can stand for each of the remaining, smaller ones.
+const NEGLIGIBLE: u128 = 1 << 12;
+/// 95% to 5%.
+const ODDS: u128 = 19;
+
+/// Whether so few errors have a probability below 5% at the rate `ppm`. Every rounding is towards `false`.
+fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
+    let [k, n, p] = [errors, trials.min(CASES_MAX), ppm].map(u128::from);
+    let q = u128::from(MILLION.saturating_sub(ppm));
+    if q == 0 || n * p <= k * (p + q) {
+        return false;
+    }
+    let (mut at_most, mut weight) = (UNIT, UNIT);
+    for i in (1..=k).rev() {
+        if weight <= NEGLIGIBLE {
+            at_most += weight * i;
+            break;
+        }
+        weight = (weight * i * q).div_ceil((n - i + 1) * p);
+        at_most += weight;
+    }
+    let (mut more, mut weight) = (0, UNIT);
+    for i in k..n {
+        weight = weight * (n - i) * p / ((i + 1) * q);
+        more += weight;
+        if weight == 0 || more > ODDS * at_most {
+            break;
+        }
+    }
+    more > ODDS * at_most
+}
+
+/// The first number for which a monotonic condition holds, or else `last`.
+fn first_with(last: u64, holds: impl Fn(u64) -> bool) -> u64 {
+    let (mut low, mut high) = (0, last);
+    while low < high {
+        let middle = low.midpoint(high);
+        match holds(middle) {
+            true => high = middle,
+            false => low = middle + 1,
+        }
+    }
+    low
+}
+
+/// The bound in parts per million, rounded up. Without a trial it is 100%.
+pub fn upper_bound_ppm(errors: u64, trials: u64) -> u64 {
+    first_with(MILLION, |ppm| is_below(errors, trials, ppm))
+}
+
+/// A rate for people, such as `4.8703%` or `5%`.
+pub fn percent(ppm: u64) -> String {
+    let text = format!("{}.{:04}", ppm / 10_000, ppm % 10_000);
+    format!("{}%", text.trim_end_matches('0').trim_end_matches('.'))
+}
+
+/// What counts lack to meet a spec, if no further error happens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Shortfall {
+    /// So many cases.
+    #[error("{} more {} without an error", .0, noun(*.0, "case"))]
+    Cases(u64),
+    /// So many approvals.
+    #[error("{} more {} without an error", .0, noun(*.0, "approval"))]
+    Approvals(u64),
+    /// So many cases of high risk.
+    #[error("{} more {} in a block of high risk", .0, noun(*.0, "case"))]
+    HighRisk(u64),
+    /// The latest actions have too many errors.
+    #[error("fewer errors among the latest actions")]
+    RecentErrors,
+}
+
+fn noun(count: u64, one: &str) -> String {
+    format!("{one}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Whether an agent's latest actions have more errors than the spec permits.
+pub(super) fn has_too_many_errors(spec: &MetricSpecV1, counts: &CaseCountsV1) -> bool {
+    counts.recent_errors > 0 && !is_below(counts.recent_errors, counts.recent, spec.error_ppm_max)
+}
+
+/// What the counts lack. Empty if they meet the spec.
+pub fn shortfall(spec: &MetricSpecV1, role: CaseRole, counts: &CaseCountsV1) -> Vec<Shortfall> {
+    let needed = first_with(CASES_MAX + 1, |it| {
+        is_below(counts.errors, it, spec.error_ppm_max)
+    });
+    let trials = needed.saturating_sub(counts.trials(role).min(CASES_MAX));
+    let cases = spec.cases_min.saturating_sub(counts.cases);
+    let approvals = spec
+        .approvals_min
+        .max(1)
+        .saturating_sub(counts.approvals)
+        .max(trials);
+    let (cases, approvals) = match role {
+        // Each case of an agent without an error is an approval.
+        CaseRole::Agent => (cases.max(approvals), 0),
+        CaseRole::Reviewer => (cases, approvals),
+    };
+    let high_risk = spec.high_risk_min.saturating_sub(counts.high_risk);
+    let all = [
+        (cases > 0).then_some(Shortfall::Cases(cases)),
+        (approvals > 0).then_some(Shortfall::Approvals(approvals)),
+        (high_risk > 0).then_some(Shortfall::HighRisk(high_risk)),
+        (cases == 0 && has_too_many_errors(spec, counts)).then_some(Shortfall::RecentErrors),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn counts(cases: u64, approvals: u64, errors: u64) -> CaseCountsV1 {
+        CaseCountsV1 {
+            cases,
+            approvals,
+            errors,
+            high_risk: 30,
+            ..CaseCountsV1::default()
+        }
+    }
+
+    /// Each row has the least p with 20 Σ C(n, i) pⁱ (10⁶ − p)ⁿ⁻ⁱ < 10⁶ⁿ over i ≤ k, computed in unbounded integers.
+    #[test]
+    fn the_bounds_agree_with_an_exact_binomial_table() {
+        for (errors, trials, ppm) in [
+            (0, 1, 950_001),
+            (0, 10, 258_866),
+            (0, 58, 50_340),
+            (0, 59, 49_508),
+            (0, 60, 48_703),
+            (1, 60, 76_640),
+            (1, 92, 50_527),
+            (1, 93, 49_994),
+            (2, 123, 50_299),
+            (2, 124, 49_901),
+            (4, 200, 45_181),
+            (5, 200, 51_844),
+            (5, 10, 777_559),
+            (9, 10, 994_884),
+            (100, 200, 560_359),
+            (38, 1_000, 49_513),
+            (3, 5_000, 1_550),
+        ] {
+            assert_eq!(upper_bound_ppm(errors, trials), ppm, "{errors} of {trials}");
+        }
+        assert_eq!(
+            [48_703, 50_000, MILLION].map(percent),
+            ["4.8703%", "5%", "100%"]
+        );
+    }
+
+    #[test]
+    fn extreme_counts_do_not_overflow() {
+        for (errors, trials) in [(0, 0), (7, 7), (8, 7), (u64::MAX, u64::MAX)] {
+            assert_eq!(upper_bound_ppm(errors, trials), MILLION);
+        }
+        assert_eq!(upper_bound_ppm(0, u64::MAX), 1);
+        assert_eq!(upper_bound_ppm(CASES_MAX / 2, CASES_MAX), 500_261);
+    }
+
+    #[test]
+    fn an_agent_needs_60_93_or_124_cases() {
+        for (errors, cases) in [(0, 60), (1, 93), (2, 124)] {
+            let lacks = |it| {
+                shortfall(
+                    &MetricSpecV1::AGENT,
+                    CaseRole::Agent,
+                    &counts(it, it - errors, errors),
+                )
+            };
+            assert_eq!(lacks(cases), []);
+            assert_eq!(lacks(cases - 1), [Shortfall::Cases(1)]);
+        }
+    }
+
+    #[test]
+    fn only_approvals_lower_the_bound_of_a_reviewer() {
+        let lacks = |it| shortfall(&MetricSpecV1::REVIEWER, CaseRole::Reviewer, &it);
+        assert_eq!(lacks(counts(200, 60, 0)), []);
+        assert_eq!(lacks(counts(900, 0, 0)), [Shortfall::Approvals(60)]);
+        assert_eq!(lacks(counts(900, 60, 1)), [Shortfall::Approvals(33)]);
+    }
+}

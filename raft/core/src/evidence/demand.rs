@@ -1,0 +1,436 @@
+//! The evidence that an action needs. The journal looks for it at the freeze, and again at every later step.
+
+use redlatch_types::limits::EVIDENCE_LEVEL;
+use redlatch_types::records::{
+    ActionClass, ActionPayload, AuthorityVariant, AutonomyGrantV1, CaseRole, CohortV1, GitRef,
+    GrantPayload, MeasuredV1, MeasurementV1, Mode, ORGANISM_REALM, ProposalV1, RELEASES,
+    ReleaseChannel, ReleaseTermsV1, ResourceRef, SovereignActionIntentV1, SubjectPayload, Tier,
+};
+use redlatch_types::{GrantId, MissionId, Name, Refusal, SubjectId};
+
+use super::{Candidate, Shortfall, shortfall};
+use crate::authority::{Authority, Governance};
+use crate::decide::{ensure, governance, require};
+use crate::planted::Bug;
+
+/// The evidence that an action lacks.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Missing {
+    /// No measurement of this subject counts.
+    #[error("{0} has no current measurement on which two runners agree")]
+    Measurement(SubjectId),
+    /// The measurement of this subject is too weak in this part.
+    #[error("{0} needs {2} for {1}")]
+    Cases(SubjectId, String, Shortfall),
+    /// The grant of this subject has delegates.
+    #[error(
+        "the cases of {0} prove nothing about its delegates: give each agent a grant of its own"
+    )]
+    Delegates(SubjectId),
+    /// No agent can be measured for this mode.
+    #[error(
+        "no agent has a grant for {0}, so nothing can be measured: give a first grant in that mode"
+    )]
+    Grant(Mode),
+    /// No reviewer can be measured.
+    #[error("this needs a calibrated reviewer, and the evidence rule lists none for it")]
+    Reviewer,
+    /// The effect is no promotion of an open release.
+    #[error("only the open mission of a release promotes it: run redlatch release new")]
+    Release,
+    /// The rule has other terms for this release, or the release has no candidate.
+    #[error(
+        "release {0} has no candidate with the gates, runners and reviewers of the evidence rule"
+    )]
+    Terms(Name),
+    /// The promotion names another digest.
+    #[error("the promotion does not name the manifest that was tested")]
+    Manifest,
+    /// This gate has failed.
+    #[error("gate {0} has failed")]
+    GateFailed(Name),
+    /// This gate has no result.
+    #[error("gate {0} has not run")]
+    GateNotRun(Name),
+    /// A reviewer has objected.
+    #[error("a reviewer has not approved the candidate")]
+    ReviewFailed,
+    /// The review has no result.
+    #[error("no reviewer has answered")]
+    ReviewNotRun,
+    /// Stable needs canary.
+    #[error("the candidate is not in canary")]
+    Canary,
+}
+
+impl Missing {
+    /// The journal's refusal.
+    pub fn refusal(&self) -> Refusal {
+        match self {
+            Missing::Measurement(_)
+            | Missing::Cases(..)
+            | Missing::Delegates(_)
+            | Missing::Grant(_)
+            | Missing::Reviewer
+            | Missing::Release
+            | Missing::Terms(_) => Refusal::NotMeasured,
+            Missing::Manifest => Refusal::CandidateMismatch,
+            Missing::GateFailed(_)
+            | Missing::GateNotRun(_)
+            | Missing::ReviewFailed
+            | Missing::ReviewNotRun
+            | Missing::Canary => Refusal::NotProven,
+        }
+    }
+}
+
+/// One of these cohorts must meet its spec. Without any cohort, the second part says what is missing.
+type Demand = (Vec<CohortV1>, Missing);
+
+fn demand_of(grant: &AutonomyGrantV1) -> Demand {
+    let is_own = grant.delegate_subject_ids.is_empty() || Bug::DelegatesUnmeasured.planted();
+    (
+        Vec::from_iter(is_own.then(|| CohortV1::of_grant(grant))),
+        Missing::Delegates(grant.subject_id.clone()),
+    )
+}
+
+impl Governance {
+    /// One cohort for each reviewer of the rule in each of its repositories.
+    pub fn reviewer_cohorts(&self) -> Vec<CohortV1> {
+        let listed = self
+            .evidence_rule()
+            .into_iter()
+            .flat_map(|it| &it.reviewers);
+        let cohorts = listed
+            .filter_map(|it| self.enrolled(it))
+            .flat_map(|reviewer| {
+                let repositories = reviewer
+                    .scopes
+                    .iter()
+                    .filter(|it| it.as_str() != ORGANISM_REALM);
+                repositories
+                    .map(|it| CohortV1::of_landings(&reviewer.subject_id, CaseRole::Reviewer, it))
+            });
+        cohorts.collect()
+    }
+
+    pub(super) fn permits_release(&self, terms: &ReleaseTermsV1) -> bool {
+        self.evidence_rule()
+            .is_none_or(|it| it.releases.contains(terms))
+            || Bug::ReleasePicksItsGates.planted()
+    }
+
+    fn higher_mode(&self, payload: &ActionPayload) -> Option<Mode> {
+        let ActionPayload::ModeActivate(it) = payload else {
+            return None;
+        };
+        (it.mode > self.epoch.active_mode).then_some(it.mode)
+    }
+
+    /// Whether an action only takes autonomy away.
+    pub(crate) fn is_lowered_by(&self, payload: &ActionPayload) -> bool {
+        matches!(payload, ActionPayload::ModeActivate(it) if it.mode < self.epoch.active_mode)
+            || matches!(payload, ActionPayload::GrantChange(it)
+                if matches!(**it, GrantPayload::Demote(..) | GrantPayload::Revoke(_)))
+    }
+
+    /// Whether a worker gets another attempt without a person. Under a rule, the autonomous modes require A2 for that.
+    pub(crate) fn may_retry(&self, worker: &SubjectId, branch: &GitRef, now: u64) -> bool {
+        let (mode, resource) = (self.epoch.active_mode, ResourceRef::GitRef(branch.clone()));
+        let permits = |it: &AutonomyGrantV1| {
+            it.subject_id == *worker
+                && it.mode == mode
+                && it.max_tier >= Tier::A2
+                && now < it.expires_at
+                && it.action_classes.contains(&ActionClass::Land)
+                && it
+                    .resource_environment_scope
+                    .iter()
+                    .any(|it| resource.covered_by(it))
+        };
+        self.evidence_rule().is_none()
+            || mode == Mode::HumanGated
+            || self.grants.values().any(|it| permits(&it.grant))
+            || Bug::RetriesBelowA2.planted()
+    }
+
+    /// Persons renew and restore a grant below A3 without cases, because they still decide each of its actions.
+    fn grant_demands(&self, change: &GrantPayload) -> Vec<Demand> {
+        let kept = |id: &GrantId, tier: Option<Tier>| {
+            let grant = &self.grants.get(id)?.grant;
+            (tier.unwrap_or(grant.max_tier) >= Tier::A3 && !Bug::RestoredUnmeasured.planted())
+                .then(|| demand_of(grant))
+        };
+        match change {
+            GrantPayload::Promote(it)
+                if it.grant.max_tier > Tier::A1 && !Bug::PromotedUnmeasured.planted() =>
+            {
+                vec![demand_of(&it.grant)]
+            }
+            GrantPayload::Renew(it) => Vec::from_iter(kept(&it.grant_id, None)),
+            GrantPayload::Restore(it) => it
+                .grants
+                .iter()
+                .filter_map(|it| kept(&it.grant_id, Some(it.tier)))
+                .collect(),
+            GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => {
+                Vec::new()
+            }
+        }
+    }
+
+    /// A mode needs the cases of every grant that it would let act alone, and of at least one grant.
+    fn mode_demands(&self, mode: Mode, now: u64) -> Vec<Demand> {
+        let grants = self
+            .grants
+            .values()
+            .map(|it| &it.grant)
+            .filter(|it| it.mode == mode && now < it.expires_at);
+        let mut demands = Vec::from_iter(
+            grants
+                .clone()
+                .filter(|it| it.max_tier >= Tier::A3)
+                .map(demand_of),
+        );
+        if demands.is_empty() {
+            demands.push((
+                grants.map(CohortV1::of_grant).collect(),
+                Missing::Grant(mode),
+            ));
+        }
+        if mode == Mode::FullAutonomy && !Bug::ReviewerUncalibrated.planted() {
+            demands.push((self.reviewer_cohorts(), Missing::Reviewer));
+        }
+        demands
+    }
+}
+
+impl Authority {
+    fn demands(&self, payload: &ActionPayload, by_persons: bool) -> Vec<Demand> {
+        let Some(governance) = self
+            .governance
+            .as_ref()
+            .filter(|it| it.evidence_rule().is_some())
+        else {
+            return Vec::new();
+        };
+        if let ActionPayload::GrantChange(change) = payload {
+            governance.grant_demands(change)
+        } else if let Some(mode) = governance.higher_mode(payload)
+            && !Bug::ModeUnmeasured.planted()
+        {
+            governance.mode_demands(mode, self.clock.state_time)
+        } else if let (ActionPayload::ReleasePromote(_), Some(candidate)) =
+            (payload, self.open_candidate())
+            && !by_persons
+            && !Bug::ReviewerUncalibrated.planted()
+        {
+            let repository = &candidate.manifest.terms.branch.repository;
+            let mut cohorts = governance.reviewer_cohorts();
+            cohorts.retain(|it| {
+                candidate.reviews.contains_key(&it.subject_id)
+                    && it.resources.iter().all(|it| it.repository == *repository)
+            });
+            vec![(cohorts, Missing::Reviewer)]
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// The cohorts whose measurements an action can use. `by_persons` says whether persons decide it.
+    pub fn cohorts_for(&self, payload: &ActionPayload, by_persons: bool) -> Vec<CohortV1> {
+        let mut cohorts = Vec::from_iter(
+            self.demands(payload, by_persons)
+                .into_iter()
+                .flat_map(|(it, _)| it),
+        );
+        cohorts.sort_by_cached_key(CohortV1::digest);
+        cohorts.dedup();
+        cohorts
+    }
+
+    fn passed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
+        let kept = &self.evidence.measurings;
+        let measuring = kept.get(&cohort.digest()).or_else(|| {
+            kept.values()
+                .next()
+                .filter(|_| Bug::AnyCohortCounts.planted())
+        });
+        let agreed = measuring.and_then(|it| it.agreed.as_ref()).filter(|it| {
+            self.clock.state_time < it.expires_at || Bug::MeasurementNeverEnds.planted()
+        });
+        let (measurement, rule) = agreed
+            .zip(self.evidence_rule())
+            .ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))?;
+        for ((action, scope), counts) in cohort.parts().zip(&measurement.counts) {
+            if let Some(first) = shortfall(rule.spec(cohort.role), cohort.role, counts).first()
+                && !Bug::AnyCountsPass.planted()
+            {
+                let part = format!("{action} on {}:{}", scope.repository, scope.ref_prefix);
+                return Err(Missing::Cases(cohort.subject_id.clone(), part, *first));
+            }
+        }
+        Ok(measurement)
+    }
+
+    /// The candidate that an effect promotes. Refuses every other effect on the channels of a release.
+    fn promoted_candidate(&self, payload: &ActionPayload) -> Result<Option<&Candidate>, Missing> {
+        let ResourceRef::External(resource) = payload.resource() else {
+            return Ok(None);
+        };
+        let open = self
+            .open_candidate()
+            .and_then(|it| Some((it, it.manifest.terms.channel_of(&resource)?)));
+        let (ActionPayload::ReleasePromote(swap), Some((candidate, channel))) = (payload, open)
+        else {
+            let is_release = payload.class() == ActionClass::ReleasePromote
+                || resource.path.as_str().starts_with(RELEASES);
+            let is_guarded = open.is_some() || is_release && self.evidence_rule().is_some();
+            return (!is_guarded || Bug::ReleaseWithoutManifest.planted())
+                .then_some(None)
+                .ok_or(Missing::Release);
+        };
+        if swap.new != candidate.manifest.head() && !Bug::OtherBytesPromoted.planted() {
+            return Err(Missing::Manifest);
+        }
+        let is_due = channel == ReleaseChannel::Canary
+            || candidate.promoted.contains_key(&ReleaseChannel::Canary);
+        (is_due || Bug::StableBeforeCanary.planted())
+            .then_some(Some(candidate))
+            .ok_or(Missing::Canary)
+    }
+
+    /// The evidence that the journal has for an action. `None` if the action gives no autonomy and is no release.
+    ///
+    /// # Errors
+    /// [`Missing`] names the first evidence that the action lacks.
+    pub fn evidence_for(
+        &self,
+        payload: &ActionPayload,
+        by_persons: bool,
+    ) -> Result<Option<MeasuredV1>, Missing> {
+        let Some(governance) = self
+            .governance
+            .as_ref()
+            .filter(|it| it.feature_level >= EVIDENCE_LEVEL && payload.land().is_none())
+        else {
+            return Ok(None);
+        };
+        let rule = governance.evidence_rule();
+        let for_mode = governance
+            .higher_mode(payload)
+            .and_then(|_| rule?.mode_release_optional.as_ref());
+        let candidate = match for_mode {
+            Some(name) => Some(
+                self.evidence
+                    .candidates
+                    .get(name)
+                    .ok_or_else(|| Missing::Terms(name.clone()))?,
+            ),
+            None => self.promoted_candidate(payload)?,
+        };
+        if let Some(candidate) = candidate {
+            let terms = &candidate.manifest.terms;
+            if !governance.permits_release(terms) {
+                return Err(Missing::Terms(terms.name.clone()));
+            }
+            candidate.check_passed()?;
+        }
+        let mut measurements = Vec::new();
+        for (cohorts, missing) in self.demands(payload, by_persons) {
+            let passed = cohorts
+                .iter()
+                .map(|it| self.passed_measurement(it))
+                .reduce(Result::or);
+            measurements.push(passed.unwrap_or(Err(missing))?.clone());
+        }
+        let gives_grant = matches!(payload, ActionPayload::SubjectChange(it)
+            if matches!(&**it, SubjectPayload::Admit(it) if it.grant_optional.is_some()));
+        let is_measurable = matches!(
+            payload.class(),
+            ActionClass::GrantChange | ActionClass::ModeActivate | ActionClass::ReleasePromote
+        );
+        Ok(
+            (gives_grant || is_measurable && !governance.is_lowered_by(payload)).then(|| {
+                MeasuredV1 {
+                    has_rule: rule.is_some(),
+                    measurements,
+                    manifest_optional: candidate.map(|it| it.manifest.clone()),
+                }
+            }),
+        )
+    }
+}
+
+fn check(
+    state: &Authority,
+    payload: &ActionPayload,
+    variant: AuthorityVariant,
+    mission: Option<&MissionId>,
+) -> Result<Option<MeasuredV1>, Refusal> {
+    let measured = state
+        .evidence_for(payload, variant == AuthorityVariant::Human)
+        .map_err(|it| it.refusal())?;
+    if payload.class().is_external()
+        && measured
+            .as_ref()
+            .is_some_and(|it| it.manifest_optional.is_some())
+    {
+        let number = mission.and_then(MissionId::number);
+        ensure(number == state.mission_in_slot(), Refusal::UnknownMission)?;
+        let step = number.and_then(|it| state.mission(it)?.current_contract()?.landing_optional);
+        require(
+            step == Some(payload.resource().id()),
+            Refusal::StaleScope,
+            Bug::StableBeforeCanary,
+        )?;
+    }
+    Ok(measured)
+}
+
+/// The evidence that the intent of a proposal freezes. Also refuses a higher mode that does not wait for its delay.
+pub(crate) fn check_proposal(
+    state: &Authority,
+    proposal: &ProposalV1,
+    variant: AuthorityVariant,
+) -> Result<Option<Box<MeasuredV1>>, Refusal> {
+    let payload = &proposal.payload;
+    let measured = check(
+        state,
+        payload,
+        variant,
+        proposal.mission_id_optional.as_ref(),
+    )?;
+    if let Some(rule) = state.evidence_rule()
+        && governance(state)?.higher_mode(payload).is_some()
+    {
+        let seconds = payload
+            .activates_at()
+            .saturating_sub(state.clock.state_time)
+            / 1_000;
+        require(
+            seconds >= rule.mode_delay_seconds,
+            Refusal::NotDue,
+            Bug::ModeUndelayed,
+        )?;
+    }
+    Ok(measured.map(Box::new))
+}
+
+/// Refuses a step of an intent whose evidence no longer holds.
+pub(crate) fn check_intent(
+    state: &Authority,
+    intent: &SovereignActionIntentV1,
+) -> Result<(), Refusal> {
+    if Bug::EvidenceCheckedOnce.planted() {
+        return Ok(());
+    }
+    check(
+        state,
+        &intent.payload,
+        intent.required_authority_variant,
+        intent.mission_id_optional.as_ref(),
+    )
+    .map(drop)
+}

@@ -1,0 +1,243 @@
+//! Applies acts about evidence, and voids the evidence that other events make stale.
+
+use redlatch_types::event::{Accepted, Event, Origination};
+use redlatch_types::limits::{RELEASES_MAX, SEAL_TTL_MS};
+use redlatch_types::records::{
+    AutonomyGrantV1, CaseRole, EvidenceActV1, MissionChange, MissionEventV1, RedScope, ResourceRef,
+    ReviewVerdict, Tier,
+};
+use redlatch_types::{Digest, IntentDigest, SubjectId};
+
+use super::{Candidate, Measuring};
+use crate::authority::Authority;
+use crate::evolve::store_first_outcome;
+use crate::planted::Bug;
+
+/// Applies an act of a client.
+pub(crate) fn recorded(
+    state: &mut Authority,
+    act: &EvidenceActV1,
+    origin: &Origination,
+) -> Option<()> {
+    store_first_outcome(state, origin, Accepted::Evidence(origin.payload_digest));
+    let signer = origin.subject_id.clone();
+    match act {
+        EvidenceActV1::Request(cohort) => {
+            let expires_at = state
+                .evidence_rule()?
+                .spec(cohort.role)
+                .expiry(state.clock.state_time);
+            let kept = &mut state.evidence.measurings;
+            let measuring = Measuring {
+                cohort: cohort.clone(),
+                request_id: origin.event_id,
+                expires_at,
+                reports: Vec::new(),
+                agreed: kept.remove(&cohort.digest()).and_then(|it| it.agreed),
+            };
+            kept.insert(cohort.digest(), measuring);
+        }
+        EvidenceActV1::Measure(it) => {
+            let measuring = state.evidence.measurings.get_mut(&it.cohort.digest())?;
+            let is_same = |(_, first): &(SubjectId, Digest)| *first == origin.payload_digest;
+            let agrees = measuring.reports.first().map(is_same);
+            if let Some(agrees) = Bug::OneRunnerSuffices.planted().then_some(true).or(agrees) {
+                measuring.agreed = agrees.then(|| (**it).clone());
+            }
+            measuring.reports.push((signer, origin.payload_digest));
+        }
+        EvidenceActV1::MarkWrong(_, agent, _) => erred(state, agent, None),
+        EvidenceActV1::Seal(intent, seal) => {
+            let expires_at = state
+                .intents
+                .get(intent)?
+                .intent
+                .expires_at
+                .saturating_add(SEAL_TTL_MS);
+            state
+                .evidence
+                .seals
+                .insert((signer, *intent), (*seal, expires_at));
+        }
+        EvidenceActV1::Reveal(intent, ..) => _ = state.evidence.seals.remove(&(signer, *intent)),
+        EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => {
+            open_candidate(state)?.record(&signer, act)
+        }
+    }
+    Some(())
+}
+
+fn open_candidate(state: &mut Authority) -> Option<&mut Candidate> {
+    let mission = state.mission_in_slot()?;
+    state
+        .evidence
+        .candidates
+        .values_mut()
+        .find(|it| it.mission == mission)
+}
+
+/// The agent that loses an earned tier by this event, and its cases with it. A reset alone takes neither.
+pub(super) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a SubjectId> {
+    let highest = |it: &AutonomyGrantV1| it.restorable_tier_optional.unwrap_or(it.max_tier);
+    let (id, tier) = if let Event::GrantDemoted(id, new) = event {
+        (id, highest(new))
+    } else if let Event::GrantRevoked(id) = event
+        && before.pending_latches().next().is_some()
+    {
+        (id, Tier::A0)
+    } else {
+        return None;
+    };
+    let old = &before.governance.as_ref()?.grants.get(id)?.grant;
+    (highest(old) > tier.max(Tier::A1) && !Bug::DemotionKeepsCases.planted())
+        .then_some(&old.subject_id)
+}
+
+/// Updates the evidence, before the event changes anything else.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "few events concern evidence"
+)]
+pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
+    let agent_of = |intent| Some(state.intents.get(intent)?.intent.measured_subject().clone());
+    match event {
+        Event::Ticked(_, now, _) => {
+            state
+                .evidence
+                .measurings
+                .retain(|_, it| *now < it.expires_at || Bug::MeasurementNeverEnds.planted());
+            state
+                .evidence
+                .seals
+                .retain(|_, (_, expires_at)| *now < *expires_at);
+        }
+        Event::DeclineRecorded(intent, ..) => {
+            let agent = agent_of(intent)?;
+            erred(state, &agent, Some(*intent));
+        }
+        Event::RollbackOrdered(order) => {
+            let agent = agent_of(&order.intent_digest)?;
+            erred(state, &agent, None);
+            for candidate in state.evidence.candidates.values_mut() {
+                candidate
+                    .promoted
+                    .retain(|_, it| *it != order.intent_digest);
+            }
+        }
+        Event::GrantDemoted(..) | Event::GrantRevoked(_) => {
+            let agent = demoted(state, event)?.clone();
+            state
+                .evidence
+                .measurings
+                .retain(|_, it| it.cohort.subject_id != agent);
+        }
+        Event::ConstitutionAmended(next)
+            if next.evidence_optional.as_deref() != state.evidence_rule() =>
+        {
+            if !Bug::SpecFollowsCases.planted() {
+                state.evidence.measurings.clear();
+            }
+            if next.evidence_optional.is_none() {
+                state
+                    .governance
+                    .as_mut()?
+                    .grants
+                    .values_mut()
+                    .for_each(|it| it.canary_optional = None);
+            }
+        }
+        Event::RedLatched(_, _, ground, _) => distrust(state, |it| {
+            ground.scopes.contains(&RedScope::Subject(it.clone()))
+        }),
+        Event::SubjectChanged(new) => {
+            let old = state.governance.as_ref()?.subjects.get(&new.subject_id)?;
+            if new.revoked_at_optional.is_some() || new.public_key != old.public_key {
+                distrust(state, |it| *it == new.subject_id);
+            }
+        }
+        Event::RootActed(_, Some(_), _) => distrust(state, |_| true),
+        Event::Mission(event) => follow_mission(state, event)?,
+        _ => {}
+    }
+    Some(())
+}
+
+/// Voids the measurements that an error would change, and closes the agent's canaries. Only for a decline does the
+/// state still know the reviewers.
+fn erred(state: &mut Authority, agent: &SubjectId, declined: Option<IntentDigest>) {
+    if Bug::LateErrorHidden.planted() {
+        return;
+    }
+    let seals = &state.evidence.seals;
+    state
+        .evidence
+        .measurings
+        .retain(|_, it| match it.cohort.role {
+            CaseRole::Agent => it.cohort.subject_id != *agent,
+            CaseRole::Reviewer => declined
+                .is_some_and(|intent| !seals.contains_key(&(it.cohort.subject_id.clone(), intent))),
+        });
+    let grants = state
+        .governance
+        .iter_mut()
+        .flat_map(|it| it.grants.values_mut());
+    for canary in grants
+        .filter(|it| it.grant.subject_id == *agent)
+        .filter_map(|it| it.canary_optional.as_mut())
+    {
+        canary.fail(state.clock.state_time);
+    }
+}
+
+/// Forgets what these signers have said in favour of something. Failures and objections stay.
+fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
+    if Bug::StoppedSignerCounts.planted() {
+        return;
+    }
+    if state
+        .evidence_rule()
+        .is_some_and(|it| it.runners.iter().any(&is_suspect))
+    {
+        state.evidence.measurings.clear();
+    }
+    for candidate in state
+        .evidence
+        .candidates
+        .values_mut()
+        .filter(|it| !it.is_released())
+    {
+        candidate
+            .gates
+            .retain(|_, (runner, has_passed)| !(*has_passed && is_suspect(runner)));
+        candidate
+            .reviews
+            .retain(|it, verdict| !(*verdict == ReviewVerdict::Approve && is_suspect(it)));
+    }
+}
+
+fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+    if event.change == MissionChange::Opened {
+        let steps = &state.mission(event.mission)?.scope.steps;
+        let manifest = steps
+            .iter()
+            .find_map(|it| it.terms.release_optional.as_deref())?
+            .clone();
+        let (kept, name) = (&mut state.evidence.candidates, manifest.terms.name.clone());
+        if kept.len() >= RELEASES_MAX && !kept.contains_key(&name) {
+            let oldest = kept.values().map(|it| it.mission).min()?;
+            kept.retain(|_, it| it.mission != oldest);
+        }
+        kept.insert(name, Candidate::new(event.mission, manifest));
+    } else if let MissionChange::Landed(intent) = &event.change {
+        let resource = state.intents.get(intent)?.intent.payload.resource();
+        let head = state.resources.get(&resource.id())?.head.clone()?;
+        let candidate = open_candidate(state).filter(|it| it.manifest.head() == head)?;
+        let ResourceRef::External(resource) = resource else {
+            return None;
+        };
+        candidate
+            .promoted
+            .insert(candidate.manifest.terms.channel_of(&resource)?, *intent);
+    }
+    Some(())
+}

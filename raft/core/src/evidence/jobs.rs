@@ -1,0 +1,106 @@
+//! What runners and reviewers have to do for evidence. This follows from the state and decides nothing.
+
+use minicbor::{Decode, Encode};
+use redlatch_types::records::{ActionClass, ActorKind, ClientIdentityV1, RedScope};
+use redlatch_types::{Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId};
+
+use super::Missing;
+use super::decide::{check_attester, check_measurer, check_sealer, is_undecided};
+use crate::authority::Authority;
+
+/// One job of a runner or reviewer.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum EvidenceJob {
+    /// Answer a request: the digest of its cohort, and its event id.
+    #[n(1)]
+    Measure(#[n(0)] Digest, #[n(1)] EventId),
+    /// Judge this landing, and seal the verdict.
+    #[n(2)]
+    Seal(#[n(0)] IntentDigest),
+    /// Show the verdict on this landing.
+    #[n(3)]
+    Reveal(#[n(0)] IntentDigest),
+    /// Run this gate of this mission's release.
+    #[n(4)]
+    Gate(#[n(0)] MissionNumber, #[n(1)] Name),
+    /// Judge this mission's release.
+    #[n(5)]
+    Review(#[n(0)] MissionNumber),
+}
+
+impl EvidenceJob {
+    /// The id under which a subject gets the job. All subjects share the jobs of a release.
+    pub fn id(&self, subject: &SubjectId) -> Digest {
+        let is_shared = matches!(self, EvidenceJob::Gate(..) | EvidenceJob::Review(_));
+        Digest::of(&(self.clone(), (!is_shared).then(|| subject.clone())).to_canonical())
+    }
+}
+
+impl Authority {
+    /// The jobs whose results the journal would accept from this subject.
+    pub fn evidence_jobs(&self, subject: &ClientIdentityV1) -> Vec<EvidenceJob> {
+        let (evidence, name) = (&self.evidence, &subject.subject_id);
+        let requests = evidence
+            .measurings
+            .iter()
+            .filter(|(_, it)| check_measurer(self, subject, it).is_ok());
+        let mut jobs = Vec::from_iter(
+            requests.map(|(cohort, it)| EvidenceJob::Measure(*cohort, it.request_id)),
+        );
+        let decided = evidence
+            .seals
+            .keys()
+            .filter(|(it, intent)| it == name && !is_undecided(self, intent));
+        jobs.extend(decided.map(|(_, it)| EvidenceJob::Reveal(*it)));
+        jobs.extend(self.release_job(subject));
+        if self
+            .evidence_rule()
+            .is_some_and(|it| it.hides_verdicts && it.reviewers.contains(name))
+        {
+            // The scope of a mission says which providers may see its code, and its own reviews are not hidden.
+            let open = self.unfinished_intents().filter(|(digest, it)| {
+                it.intent.mission_id_optional.is_none()
+                    && check_sealer(self, subject, digest).is_ok()
+            });
+            jobs.extend(open.map(|(it, _)| EvidenceJob::Seal(*it)));
+        }
+        jobs
+    }
+
+    /// The gates run in their order, and the review follows. Nothing runs after a failure, or under a stop.
+    fn release_job(&self, subject: &ClientIdentityV1) -> Option<EvidenceJob> {
+        let candidate = self.open_candidate()?;
+        let (mission, terms) = (candidate.mission, &candidate.manifest.terms);
+        let missing = candidate.check_passed().err()?;
+        let (job, kind, listed) = if let Missing::GateNotRun(gate) = missing {
+            (
+                EvidenceJob::Gate(mission, gate),
+                ActorKind::Runner,
+                &terms.runners,
+            )
+        } else if missing == Missing::ReviewNotRun {
+            (
+                EvidenceJob::Review(mission),
+                ActorKind::Agent,
+                &terms.reviewers,
+            )
+        } else {
+            return None;
+        };
+        let scopes = [
+            RedScope::Repository(terms.branch.repository.clone()),
+            RedScope::Repository(terms.realm.clone()),
+            RedScope::ActionClass(ActionClass::ReleasePromote),
+        ];
+        let is_stopped = self.mission_stopped_by(mission).is_some()
+            || self
+                .grounds
+                .values()
+                .flat_map(|it| &it.scopes)
+                .any(|it| scopes.contains(it));
+        (!is_stopped
+            && listed.contains(&subject.subject_id)
+            && check_attester(self, subject, kind, candidate).is_ok())
+        .then_some(job)
+    }
+}
