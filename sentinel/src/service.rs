@@ -12,7 +12,8 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_server::{Sentinel, SentinelServer};
 use redlatch_service::store::Store;
-use redlatch_types::{Canonical, Refusal};
+use redlatch_types::{AutonomyEpoch, Canonical, Refusal};
+use redlatch_watch::demotion::AgentReading;
 use redlatch_watch::outbox::Progress;
 use redlatch_watch::signals::Reading;
 use tonic::{Request, Response, Status};
@@ -126,23 +127,34 @@ fn request_error_status(why: &RequestError) -> Status {
     kind.status(why.to_string())
 }
 
-/// The readings of a report.
-fn readings(report: v1::ReportRequest) -> Result<Vec<Reading>, Status> {
+/// The readings of a report: those that name no agent, and the others.
+fn readings(report: v1::ReportRequest) -> Result<(Vec<Reading>, Vec<AgentReading>), Status> {
     let invalid = |what: String| NoAnswer::Invalid.status(what);
     if report.readings.len() > READINGS_MAX {
         return Err(invalid(format!("more than {READINGS_MAX} readings")));
     }
-    let reading = |it: v1::Reading| {
-        Ok(Reading {
+    let (mut plain, mut of_agents) = (Vec::new(), Vec::new());
+    for it in report.readings {
+        let reading = Reading {
             name: it
                 .name
                 .parse()
                 .map_err(|error| invalid(format!("{error}")))?,
             lowest: it.lowest,
             highest: it.highest,
-        })
-    };
-    report.readings.into_iter().map(reading).collect()
+        };
+        match it.subject.as_str() {
+            "" => plain.push(reading),
+            agent => of_agents.push(AgentReading {
+                reading,
+                agent: agent
+                    .parse()
+                    .map_err(|error| invalid(format!("subject: {error}")))?,
+                epoch: AutonomyEpoch(it.autonomy_epoch),
+            }),
+        }
+    }
+    Ok((plain, of_agents))
 }
 
 /// The progress of an entry in an answer: its name, and the number of its latch.
@@ -230,9 +242,9 @@ impl<S: Store> Sentinel for SentinelService<S> {
     ) -> Result<Response<v1::ReportResponse>, Status> {
         check_role(&request, Call::Report)?;
         let reporter = transport::caller(&request)?.name;
-        let readings = readings(request.into_inner())?;
+        let (readings, of_agents) = readings(request.into_inner())?;
         let context = Arc::clone(&self.0);
-        let report = async move { context.report(&reporter, &readings).await };
+        let report = async move { context.report(&reporter, &readings, &of_agents).await };
         match run_to_completion(report).await? {
             Ok(reds) => Ok(Response::new(v1::ReportResponse {
                 reds: reds.into_iter().map(|red| red.0).collect(),

@@ -4,13 +4,14 @@
 //! ```text
 //!   [[signals]] ─▶ a signal that a subject reports
 //!               ─▶ a signal that the sentinel measures: node/NAME, clock/skew-ms
+//!               ─▶ the signal whose reports name an agent: autonomy/errors
 //!   always      ─▶ journal/lost-leaves
 //! ```
 
 use redlatch_link::setup::SetupFailure;
 use redlatch_types::Name;
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::RedScope;
+use redlatch_types::records::{DEMOTION_SIGNAL, RedScope};
 use redlatch_watch::signals::{Signal, WhenSilent};
 use serde::{Deserialize, Serialize};
 
@@ -91,10 +92,31 @@ fn lost_leaves() -> Signal {
     }
 }
 
+/// The evidence rule gives this signal its reporters and its threshold, and each report its scope. So the entry has only
+/// a name, and never needs a new pin.
+fn demotion(config: &SignalConfig) -> Result<Signal, String> {
+    let only_name = SignalConfig {
+        name: config.name.clone(),
+        ..SignalConfig::default()
+    };
+    if *config != only_name {
+        return Err(
+            "keep only `name`: this signal always stops and demotes the agent that a runner names"
+                .to_owned(),
+        );
+    }
+    Ok(Signal {
+        name: valid_name(DEMOTION_SIGNAL),
+        at_most: None,
+        ..lost_leaves()
+    })
+}
+
 fn signal(config: &SignalConfig) -> Result<Signal, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let name: Name = config.name.parse().map_err(|error| text(&error))?;
     let reporter = match config.reporter.as_str() {
+        "" if config.name == DEMOTION_SIGNAL => return demotion(config),
         "" if is_measured_here(&config.name) => None,
         "" => return Err("`reporter` is missing".to_owned()),
         _ if is_measured_here(&config.name) => {
@@ -187,7 +209,8 @@ mod tests {
     #[test]
     fn names_the_signal_that_is_invalid() {
         type Change = fn(&mut SignalConfig);
-        let changes: [Change; 8] = [
+        let changes: [Change; 9] = [
+            |it| (it.name, it.reporter) = (DEMOTION_SIGNAL.into(), String::new()),
             |it| it.name = "Load".into(),
             |it| it.reporter.clear(),
             |it| it.name = "node/n1".into(),

@@ -225,6 +225,7 @@ fn runs_learn_from_findings_and_obey_their_terms_and_a_red() {
     a_panel_plans_and_a_delegate_lands_a_part(&crew);
     each_failure_is_a_finding_until_a_founder_is_called(&crew);
     a_red_ends_the_program_and_the_work_goes_on_after_the_reset(&crew);
+    a_reviewer_shows_its_verdicts_only_after_persons_decide(crew);
 }
 
 fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {
@@ -334,4 +335,63 @@ fn a_red_ends_the_program_and_the_work_goes_on_after_the_reset(crew: &Crew) {
         .propose_and_approve(&["reset", "--cause", "drill"]);
     crew.approve_landing("m2");
     crew.wait_for("m2", "/state", "complete");
+}
+
+/// Waits until the journal has this many acts of one kind about evidence. Returns them.
+fn evidence(crew: &Crew, act: &str, count: usize) -> Vec<Value> {
+    eventually(&format!("{count} times {act}"), STEP_TIMEOUT, || {
+        let leaves = crew.clone.run("-o json journal tail --from 0").out;
+        let leaves = leaves
+            .lines()
+            .filter_map(|it| serde_json::from_str::<Value>(it).ok());
+        let acts = Vec::from_iter(
+            leaves
+                .map(|it| it["fields"].clone())
+                .filter(|it| it["act"] == act),
+        );
+        (acts.len() == count).then_some(acts)
+    })
+}
+
+fn a_reviewer_shows_its_verdicts_only_after_persons_decide(mut crew: Crew) {
+    let rule = "evidence --reviewer reviewer --hide-verdicts --reversal-window 0";
+    crew.organism
+        .propose_and_approve(&Vec::from_iter(rule.split(' ')));
+    // This agent has no grant.
+    let author = Checkout {
+        subject: "first".to_owned(),
+        ..Checkout::of(&crew.organism, "author")
+    };
+    author.commit("one", "early line\n");
+    author.commit("two", "late line\n");
+    crew.script(
+        "reviewer",
+        r#"[ -e feature ]; [ ! -e one ]; told '+early line'; told '+late line'; told 'first, commits'
+        echo '{"verdict": "CHANGE", "summary": "hidden words"}'"#,
+    );
+    let landing = author.landing("", "0 of 1 persons approve");
+    evidence(&crew, "seal", 1);
+    let log = crew.services["reviewer"].process.output();
+    crew.kill("reviewer");
+    evidence(&crew, "reveal", 0);
+    let readable = log + &author.approve();
+    assert!(!readable.contains("hidden words"), "{readable}");
+    landing.assert_exit(0, &[]);
+    // After a restart the reviewer shows the stored verdict, and does not ask its program again.
+    crew.script("reviewer", APPROVE);
+    crew.start_service("reviewer");
+    assert_eq!(evidence(&crew, "reveal", 1)[0]["detail"], "CHANGE");
+
+    author.commit("three", "wrong\n");
+    let landing = author.landing("", "0 of 1 persons approve");
+    let seals = evidence(&crew, "seal", 2);
+    let intent = seals[1]["about"].as_str().expect("an intent");
+    for person in ["approver", "deputy"] {
+        author.json(person, &format!("decline {intent} --reason wrong --yes"));
+    }
+    landing.assert_exit(REFUSED, &[]);
+    assert_eq!(evidence(&crew, "reveal", 2)[1]["detail"], "APPROVE");
+    let shown = author.json("operator", "autonomy reviewer");
+    let counts = ["cases", "approvals", "errors"].map(|it| shown["standings"][0][it].as_str());
+    assert_eq!(counts, ["2", "1", "1"].map(Some), "{shown:#}");
 }

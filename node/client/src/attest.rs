@@ -43,7 +43,7 @@ use crate::progress::Reporter;
 use children::Children;
 use pipes::{FailedWriter, Script};
 
-pub use isolated::{Cache, Sandbox, Task, TaskEnd};
+pub use isolated::{Artifacts, Cache, Sandbox, Task, TaskEnd};
 pub use pipes::{check_passable, self_checking};
 
 /// Maximum size of the log. A command that writes more is stopped.

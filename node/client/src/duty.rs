@@ -26,6 +26,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Digest, MissionNumber, Name, Refusal, SubjectId};
 
 pub use checkout::{Change, Checkout};
+pub(crate) use checkout::{compare, object_id};
 pub use packet::{Packet, Remark};
 
 use crate::attest::source;
@@ -60,6 +61,25 @@ pub struct Assignment {
 }
 
 impl Client {
+    /// The configured path or URL of a repository, or else the one with which persons have added it.
+    pub(crate) fn address_for_service(
+        &self,
+        rules: &InForce,
+        name: &Name,
+    ) -> Result<String, Failure> {
+        let added = rules.repositories.iter().find(|it| it.name == *name);
+        let address = self
+            .config()
+            .address_of(name.as_str())
+            .or(added.map(|it| it.url.as_str()));
+        address.map(str::to_owned).ok_or_else(|| {
+            usage(&format!(
+                "`repositories.{name}` is not set in the configuration of {}",
+                self.credentials().identity().name
+            ))
+        })
+    }
+
     /// Reads the mission of a duty.
     ///
     /// # Errors
@@ -83,7 +103,7 @@ impl Client {
 }
 
 /// Repeats a call through an outage, so that finished work is not lost.
-async fn through_outage<T, F: Future<Output = Result<T, Failure>>>(
+pub(crate) async fn through_outage<T, F: Future<Output = Result<T, Failure>>>(
     call: impl Fn() -> F,
 ) -> Result<T, Failure> {
     for _ in 1..TRIES_MAX {
@@ -100,7 +120,7 @@ async fn through_outage<T, F: Future<Output = Result<T, Failure>>>(
     call().await
 }
 
-fn unproven(what: &str) -> Failure {
+pub(crate) fn unproven(what: &str) -> Failure {
     Failure::new(
         ExitCode::Error,
         format!("the journal does not prove {what}"),
@@ -228,21 +248,9 @@ impl Assignment {
     }
 
     fn remote(&self, name: &Name) -> Result<Remote, Failure> {
-        let added = self.rules.repositories.iter().find(|it| it.name == *name);
-        let address = self
-            .client
-            .config()
-            .address_of(name.as_str())
-            .or(added.map(|it| it.url.as_str()));
-        let address = address.ok_or_else(|| {
-            usage(&format!(
-                "`repositories.{name}` is not set in the configuration of {}",
-                self.subject()
-            ))
-        })?;
         Ok(Remote {
             name: name.clone(),
-            address: address.to_owned(),
+            address: self.client.address_for_service(&self.rules, name)?,
         })
     }
 

@@ -1,4 +1,11 @@
 //! The calls of a runner service: run a named check and report it, and fill a cache from a landed commit.
+//!
+//! The modules have the jobs about evidence: `measure` counts cases, `release` checks a candidate, and `review` fetches what
+//! a reviewer judges outside a run.
+
+mod measure;
+mod release;
+mod review;
 
 use std::time::Duration;
 
@@ -7,12 +14,20 @@ use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
-use redlatch_types::records::{CheckJobV1, CheckedV1, GateReceiptV1, GateVerdict, Text};
+use redlatch_types::records::{
+    CheckJobV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, Text,
+};
 use redlatch_types::{EventId, Refusal};
+
+pub use measure::Measurer;
+pub use redlatch_journal::evidence::EvidenceJob;
+pub use release::ProvenRelease;
+pub use review::{Material, ProvenLanding};
 
 use crate::attest::isolated::Workspace;
 use crate::attest::{Attest, Cache, Sandbox, source};
 use crate::client::Client;
+use crate::duty::through_outage;
 use crate::failure::{Failure, refused, usage};
 
 /// How often a result is delivered at most while gate or nodes are down.
@@ -123,6 +138,21 @@ impl ProvenJob {
 }
 
 impl Client {
+    /// Records the result of a job, also through an outage. It is no failure if the journal has a result already.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses the act, or after a long outage.
+    pub async fn deliver_evidence(&self, act: &EvidenceActV1) -> Result<(), Failure> {
+        match through_outage(
+            move || async move { self.for_call().await?.record_evidence(act).await },
+        )
+        .await
+        {
+            Err(failure) if failure.refusal == Some(Refusal::AlreadySpent) => Ok(()),
+            result => result,
+        }
+    }
+
     /// Reads the request under an index key that the leader has named. One node alone cannot make a runner run a command.
     ///
     /// # Errors

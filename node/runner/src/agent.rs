@@ -2,12 +2,14 @@
 //!
 //! - `execute` makes the commit of a run, and shows afterwards that nothing of the run remains.
 //! - `judge` reviews a commit, and answers in a panel.
+//! - `evidence` judges a release, and seals verdicts on landings that persons decide.
 //! - `prompt` is what a program reads, and `reply` what it writes.
 //! - `provider` starts the program.
 //!
 //! Only the inbox must survive a restart. It has a file for each acknowledged run and for each sealed answer. The
 //! file of a run is empty and stays, because a recovered journal can ask about that run again.
 
+mod evidence;
 mod execute;
 mod judge;
 mod prompt;
@@ -115,13 +117,14 @@ impl Worker for Agent {
 
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
         Box::pin(async move {
-            let Kind::Duty(duty) = job else {
-                return Err("a worker or reviewer runs no checks".to_owned());
+            let served = match job {
+                Kind::Duty(duty) => self.serve(duty).await,
+                Kind::Evidence(job) => self.serve_evidence(&job).await,
+                Kind::Check(_) | Kind::Mission(_) => {
+                    Err(failure("a worker or reviewer runs no checks"))
+                }
             };
-            self.serve(duty)
-                .await
-                .map(|()| true)
-                .map_err(|failure| failure.to_string())
+            served.map(|()| true).map_err(|failure| failure.to_string())
         })
     }
 }

@@ -25,6 +25,8 @@ pub struct RunnerConfig {
     pub policy: PathBuf,
     /// The runner's signing key.
     pub signing_key: PathBuf,
+    /// `host:port` of the sentinel. A runner that measures reports agents with too many errors there.
+    pub sentinel: String,
     /// How many jobs run at the same time.
     pub slots: usize,
     /// Commands of missions that may run although no person has confirmed them.
@@ -58,6 +60,7 @@ impl Default for RunnerConfig {
             genesis: PathBuf::new(),
             policy: PathBuf::new(),
             signing_key: PathBuf::new(),
+            sentinel: String::new(),
             slots: 1,
             allowed_commands: Vec::new(),
             mission_time_limit: CHECK_SECONDS,
@@ -82,6 +85,7 @@ impl RunnerConfig {
             genesis: own.genesis,
             policy: own.policy,
             signing_key: own.signing_key,
+            sentinel: own.sentinel,
             nodes: own.nodes,
             state: own.data,
             repositories: own.repositories,

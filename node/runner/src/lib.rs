@@ -4,6 +4,8 @@
 //!   leader ◀─ asks for work ─ pull ─▶ worker: prove the job ─▶ fetch ─▶ sandbox ─▶ log, receipt ─▶ gate, journal
 //! ```
 //!
+//! It also runs the gates of releases. Under an evidence rule it counts cases: see `measure`.
+//!
 //! With the key of an agent, the same program is the worker or the reviewer of runs: see `agent`.
 //!
 //! The runner listens for nothing. It must not decide a landing, and must not run a command outside the sandbox.
@@ -14,6 +16,8 @@
 pub mod agent;
 #[cfg(not(madsim))]
 pub mod config;
+#[cfg(not(madsim))]
+pub mod measure;
 #[cfg(not(madsim))]
 pub mod model;
 pub mod pull;

@@ -11,6 +11,7 @@ use redlatch_link::transport::Credentials;
 use redlatch_link::{Role, keys, setup};
 use redlatch_runner::agent::{Agent, Provider, ProviderSetup};
 use redlatch_runner::config::RunnerConfig;
+use redlatch_runner::measure::Measuring;
 use redlatch_runner::pull::{Pull, Worker};
 use redlatch_runner::sandbox::{Bubblewrap, Isolation};
 use redlatch_runner::worker::ClientWorker;
@@ -167,11 +168,9 @@ impl Service for Runner {
                 )
             }
             None => {
-                let worker = Arc::new(ClientWorker::new(client, sandbox, config));
-                (
-                    worker.clone(),
-                    Box::pin(async move { worker.fill_caches().await }),
-                )
+                let measuring = Measuring::new(client.clone(), &diagnostics).map_err(of_client)?;
+                let worker = Arc::new(ClientWorker::new(client, sandbox, config, measuring));
+                (worker.clone(), Box::pin(worker.upkeep()))
             }
         };
         let pull = Pull::new(worker, slots, random(), &diagnostics);

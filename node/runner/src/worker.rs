@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_client::runner::ProvenJob;
+use redlatch_client::runner::{EvidenceJob, ProvenJob};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::GateVerdict;
-use redlatch_types::{Digest, MissionNumber};
+use redlatch_types::{Canonical, Digest, MissionNumber, Name};
 
 use crate::config::RunnerConfig;
+use crate::measure::Measuring;
 use crate::pull::Worker;
 use crate::sandbox::Bubblewrap;
 
@@ -22,12 +23,15 @@ use crate::sandbox::Bubblewrap;
 const FILL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a job may take besides its command. After that another runner gets it.
 const OVERHEAD_MAX: Duration = Duration::from_secs(10 * 60);
+/// The files of a release may take longer: a second for this many bytes.
+const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
 /// Runs jobs with a client and a sandbox.
 pub struct ClientWorker {
     client: Client,
     sandbox: Bubblewrap,
     config: RunnerConfig,
+    measuring: Measuring,
     /// The passed jobs whose commits may land, by the digest of their check.
     passed: Mutex<BTreeMap<Digest, ProvenJob>>,
     busy: AtomicUsize,
@@ -44,11 +48,17 @@ impl Drop for Busy<'_> {
 
 impl ClientWorker {
     /// A worker without jobs.
-    pub fn new(client: Client, sandbox: Bubblewrap, config: RunnerConfig) -> ClientWorker {
+    pub fn new(
+        client: Client,
+        sandbox: Bubblewrap,
+        config: RunnerConfig,
+        measuring: Measuring,
+    ) -> ClientWorker {
         ClientWorker {
             client,
             sandbox,
             config,
+            measuring,
             passed: Mutex::default(),
             busy: AtomicUsize::new(0),
         }
@@ -90,9 +100,26 @@ impl ClientWorker {
         Ok(holds)
     }
 
+    async fn release_gate(&self, mission: MissionNumber, gate: &Name) -> Result<bool, Failure> {
+        let release = self.client.proven_release(mission).await?;
+        let bytes: u64 = release.manifest.files().map(|it| it.bytes).sum();
+        let seconds = release.manifest.terms.time_limit_seconds + bytes / BYTES_PER_SECOND_MIN;
+        let verdict = within(seconds, release.run_gate(gate, &self.sandbox)).await?;
+        tracing::info!(mission = %mission.id(), %gate, %verdict, "reported a gate of a release");
+        Ok(verdict == GateVerdict::Passed)
+    }
+
+    /// What the runner does besides its jobs. Never returns.
+    pub async fn upkeep(self: Arc<Self>) {
+        // A task of its own, because git blocks the task that fills a cache.
+        let (mut tasks, worker) = (tokio::task::JoinSet::new(), Arc::clone(&self));
+        tasks.spawn(async move { worker.measuring.follow().await });
+        self.fill_caches().await;
+    }
+
     /// Runs each check that has passed here once more on the head of its branch, after that has moved. Begins only while
     /// no job runs. Never returns.
-    pub async fn fill_caches(&self) {
+    async fn fill_caches(&self) {
         let mut filled: BTreeMap<Digest, String> = BTreeMap::new();
         loop {
             world::sleep(FILL_INTERVAL).await;
@@ -163,7 +190,18 @@ impl Worker for ClientWorker {
             let result = match job {
                 Kind::Check(key) => self.check(key).await,
                 Kind::Mission(number) => self.mission(MissionNumber(number)).await,
-                Kind::Duty(_) | Kind::Evidence(_) => {
+                Kind::Evidence(job) => match EvidenceJob::from_canonical(&job) {
+                    Ok(EvidenceJob::Measure(cohort, request)) => {
+                        Box::pin(self.measuring.answer(cohort, request))
+                            .await
+                            .map(|()| true)
+                    }
+                    Ok(EvidenceJob::Gate(mission, gate)) => {
+                        Box::pin(self.release_gate(mission, &gate)).await
+                    }
+                    _ => return Err("a runner of this version has no such job".to_owned()),
+                },
+                Kind::Duty(_) => {
                     return Err("a runner of checks is no worker or reviewer".to_owned());
                 }
             };

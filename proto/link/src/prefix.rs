@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_base::config::nearest;
-use redlatch_types::records::{CALLS, ORGANISM_REALM};
+use redlatch_types::records::{CALLS, ORGANISM_REALM, RELEASES};
 
 const BRANCHES: &str = "refs/heads/";
 /// The refs that a prefix may be about. Benchmarks use the last.
@@ -94,8 +94,11 @@ impl<'a> Realms<'a> {
             .split(['*', '?', '[', '{'])
             .next()
             .unwrap_or_default();
-        let is_git = !prefix.starts_with(CALLS)
-            && (self.repositories.contains(realm) || prefix.starts_with("refs/"));
+        // The realm `*` includes effectors. In a named repository, `releases/` probably means branches.
+        let is_of_effector =
+            prefix.starts_with(CALLS) || realm == "*" && prefix.starts_with(RELEASES);
+        let is_git =
+            !is_of_effector && (self.repositories.contains(realm) || prefix.starts_with("refs/"));
         let found = match realm {
             ORGANISM_REALM => part_flaw(literal),
             _ if is_git => ref_flaw(literal),
@@ -144,6 +147,15 @@ mod tests {
 
     fn realms() -> Realms<'static> {
         Realms::of_rules(["demo:refs/heads/", "stage:channels/"]).only(["demo", "stage"])
+    }
+
+    #[test]
+    fn releases_match_in_added_realms_and_in_no_repository() {
+        assert_eq!(
+            Realms::of_rules(["*:refs/heads/"]).flaw("*:releases/"),
+            None
+        );
+        assert!(realms().flaw("demo:releases/").is_some());
     }
 
     #[test]

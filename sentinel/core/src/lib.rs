@@ -33,6 +33,7 @@
 pub mod alarms;
 pub mod beats;
 pub mod causes;
+pub mod demotion;
 pub mod officers;
 pub mod outbox;
 pub mod planted;

@@ -78,6 +78,13 @@ impl Officers {
         known.is_some_and(|it| it.subject.revoked_at_optional.is_none())
     }
 
+    /// Whether this subject is proven to be an agent.
+    pub fn is_agent(&self, subject: &SubjectId) -> bool {
+        self.0
+            .get(subject)
+            .is_some_and(|it| it.subject.actor_kind == ActorKind::Agent)
+    }
+
     /// Whether this subject is proven to be revoked.
     pub fn is_revoked(&self, subject: &SubjectId) -> bool {
         self.0.contains_key(subject) && !self.is_enrolled(subject)

@@ -76,7 +76,10 @@ impl AllowedOrAdded {
     fn judge(&self, case: &Case<'_>) -> Finding {
         let named = Limit::Allowed(self.scopes.clone()).judge(case);
         let (payload, resource) = (&case.intent.payload, case.intent.payload.resource());
-        if payload.land().is_none() && payload.call().is_none() {
+        if payload.land().is_none()
+            && payload.call().is_none()
+            && case.intent.promoted_manifest().is_none()
+        {
             return named;
         }
         let allows =

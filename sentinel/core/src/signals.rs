@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::mandate::{NegativeVerb, covers};
-use redlatch_types::records::{RedScope, SovereignActionIntentV1, Text};
+use redlatch_types::records::{DEMOTION_SIGNAL, RedScope, SovereignActionIntentV1, Text};
 use redlatch_types::{Name, SubjectId};
 
 use crate::causes::{Trip, merge_trips};
@@ -37,7 +37,7 @@ pub enum WhenSilent {
 pub struct Signal {
     /// Its name.
     pub name: Name,
-    /// The enrolled subject that reports it. `None` if the sentinel measures it itself.
+    /// The enrolled subject that reports it. `None` if the sentinel measures it itself, and for [`crate::demotion`].
     pub reporter: Option<SubjectId>,
     /// The lowest allowed value.
     pub at_least: Option<i64>,
@@ -139,7 +139,13 @@ impl Signals {
         Ok(merge_trips(trips))
     }
 
-    /// Names of the signals that the sentinel measures itself.
+    /// Whether this is the [demotion signal](crate::demotion), and it is watched. With a reporter, a signal of that name is
+    /// an ordinary one.
+    pub fn is_demotion(&self, name: &Name) -> bool {
+        name.as_str() == DEMOTION_SIGNAL && self.own().any(|it| it == name)
+    }
+
+    /// Names of the signals without a configured reporter.
     pub fn own(&self) -> impl Iterator<Item = &Name> {
         let own = self.0.values().filter(|it| it.signal.reporter.is_none());
         own.map(|it| &it.signal.name)

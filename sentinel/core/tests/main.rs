@@ -4,6 +4,7 @@
 
 mod alarms;
 mod chain;
+mod demotion;
 mod in_force;
 mod judge;
 mod merge_reds;

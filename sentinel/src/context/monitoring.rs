@@ -19,6 +19,7 @@ use redlatch_types::records::{ActionPayload, HeadsContradictV1, SovereignActionI
 use redlatch_types::{Canonical, Envelope, Name, OutboxEpoch, Refusal, Signed, SubjectId};
 use redlatch_watch::alarms::{self, NoAlarm, Watched};
 use redlatch_watch::causes::Trip;
+use redlatch_watch::demotion::AgentReading;
 use redlatch_watch::pulse::clock_skew;
 use redlatch_watch::rules::{Finding, Outcome};
 use redlatch_watch::signals::{Reading, ReportRefused};
@@ -146,6 +147,7 @@ impl<S: Store> SentinelContext<S> {
         self: &Arc<Self>,
         reporter: &str,
         readings: &[Reading],
+        of_agents: &[AgentReading],
     ) -> Result<Vec<OutboxEpoch>, RequestError> {
         let not_enrolled = || {
             let why = format!("{reporter} is not an enrolled subject");
@@ -157,12 +159,23 @@ impl<S: Store> SentinelContext<S> {
         if !self.officers().is_enrolled(&subject) {
             return Err(not_enrolled());
         }
+        let mut demotions = Vec::new();
+        for reading in of_agents {
+            let trip = reading.trip(
+                &subject,
+                &state.signals,
+                state.trust.in_force(),
+                &self.officers(),
+            );
+            demotions
+                .extend(trip.map_err(|why| RequestError::refused(Refusal::Unauthorized, why))?);
+        }
         let now = self.now();
         let trips = state
             .signals
             .handle_readings(Some(&subject), readings, now)?;
         let mut reds = Vec::new();
-        for trip in trips {
+        for trip in trips.into_iter().chain(demotions) {
             reds.push(self.raise_for_trip(state, trip, Cause::Signal).await?);
         }
         self.rescheduled.notify_one();

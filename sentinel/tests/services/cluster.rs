@@ -14,21 +14,33 @@ pub(crate) const OPERATOR: u8 = 13;
 
 /// A new organism with a safety officer. Its feature level is too low for test pulses.
 pub(crate) fn without_test_pulses() -> Cluster {
-    at_level(PROOF_LEVEL - 1)
+    at_level(PROOF_LEVEL - 1, &[])
 }
 
 /// The same at the highest feature level. Decisions then need recent test pulses.
 pub(crate) fn with_test_pulses() -> Cluster {
-    at_level(FEATURE_LEVEL)
+    with_runners(&[])
 }
 
-fn at_level(feature_level: u64) -> Cluster {
+/// The same, with these runners.
+pub(crate) fn with_runners(runners: &[&str]) -> Cluster {
+    at_level(FEATURE_LEVEL, runners)
+}
+
+fn at_level(feature_level: u64, runners: &[&str]) -> Cluster {
     let mut parties = parties();
     parties.subjects.push(Subject {
         subject_id: id("operator"),
         actor_kind: ActorKind::Operator,
         public_key: key(OPERATOR).public_key(),
     });
+    parties
+        .subjects
+        .extend(runners.iter().zip(230..).map(|(name, seed)| Subject {
+            subject_id: id(name),
+            actor_kind: ActorKind::Runner,
+            public_key: key(seed).public_key(),
+        }));
     let cluster = Cluster::with_quorum_key(genesis_at(parties, feature_level));
     cluster.lock().cosigned_at_s = None;
     cluster.lock().before_command = before_command;

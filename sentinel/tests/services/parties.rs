@@ -329,6 +329,14 @@ impl Parties {
             highest,
             ..v1::Reading::default()
         };
+        self.send_reading(reporter, reading).await
+    }
+
+    pub(crate) async fn send_reading(
+        &self,
+        reporter: &str,
+        reading: v1::Reading,
+    ) -> Result<Vec<u64>, Status> {
         let readings = vec![reading];
         // A gate reports with its own certificate.
         let role = match reporter {

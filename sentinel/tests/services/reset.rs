@@ -1,13 +1,15 @@
 //! Tests resets: a person proposes one, the sentinel judges it, and both processes follow its
 //! receipt.
 
+use redlatch_kit::id;
+use redlatch_proto::v1;
 use redlatch_sentinel::rules::RulesConfig;
 use redlatch_sentinel::signals::SignalConfig;
 use redlatch_types::records::*;
 use redlatch_types::{GroundNumber, IntentDigest};
 
 use crate::parties::Parties;
-use crate::wait_until;
+use crate::{cluster, wait_until};
 
 fn subject(name: &str) -> RedScope {
     RedScope::Subject(name.parse().unwrap())
@@ -224,4 +226,111 @@ async fn finds_a_latch_that_one_node_hides() {
     let held = [subject("agent"), subject("other")];
     wait_until("both are held", || holds(&parties, &held)).await;
     assert_eq!(parties.cluster.count("safety_terminal"), 2);
+}
+
+/// A runner's reading about an agent, in the journal's present epoch.
+fn errors_of(parties: &Parties, agent: &str, errors: i64) -> v1::Reading {
+    v1::Reading {
+        name: DEMOTION_SIGNAL.into(),
+        lowest: errors,
+        highest: errors,
+        subject: agent.into(),
+        autonomy_epoch: parties
+            .cluster
+            .world(|it| it.governance().epoch.autonomy_epoch.0),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_runners_demote_an_agent_once_and_the_reset_needs_no_reading_after_a_restart() {
+    let mut parties = Parties::of(cluster::with_runners(&["first", "second"])).await;
+    let named = |name: &str| SignalConfig {
+        name: name.into(),
+        ..SignalConfig::default()
+    };
+    let load = SignalConfig {
+        reporter: "first".into(),
+        at_most: Some(0),
+        scope: "subject:other".into(),
+        ..named("load")
+    };
+    parties.signals = vec![named(DEMOTION_SIGNAL), load];
+    let (_actuator, _) = parties.actuator().await;
+    let rules = rules_that_allow(&["organism:grounds"]);
+    let (sentinel, ready) = parties.sentinel_with_rules(rules.clone()).await;
+    wait_until("ready", || async { ready.is_ready() }).await;
+    let early = parties
+        .send_reading("first", errors_of(&parties, "agent", 2))
+        .await;
+    assert!(early.unwrap_err().message().contains("does not list"));
+    let rule = Box::new(EvidenceRuleV1::new(vec![id("first"), id("second")]));
+    parties
+        .cluster
+        .world(|it| it.make_change(ActionPayload::EvidenceChange(Some(rule))));
+    wait_until("the rule is known", || async {
+        parties
+            .send_reading("first", errors_of(&parties, "first", 0))
+            .await
+            .is_ok()
+    })
+    .await;
+
+    let reading = errors_of(&parties, "agent", 2);
+    assert_eq!(
+        parties
+            .send_reading("first", reading.clone())
+            .await
+            .unwrap(),
+        [1]
+    );
+    wait_until("closed", || closed(&parties, 1)).await;
+    sentinel.stop().await;
+    parties.sentinel_disk.crash();
+    let (_sentinel, _) = parties.sentinel_with_rules(rules).await;
+    let intent = parties.cluster.world(|it| it.freeze_change(reset(&[1])));
+    wait_until("green", || says(&parties, intent, Verdict::Green)).await;
+    assert_eq!(
+        parties
+            .send_reading("second", errors_of(&parties, "agent", 2))
+            .await
+            .unwrap(),
+        [1]
+    );
+    parties.cluster.world(|it| it.make_change(reset(&[1])));
+    wait_until("the RED has ended", || async {
+        parties.outbox().await.unwrap().causes.is_empty()
+    })
+    .await;
+    assert!(
+        parties
+            .send_reading("second", reading)
+            .await
+            .unwrap()
+            .is_empty(),
+        "a late report must not demote again"
+    );
+
+    // This RED has the same reporter and scope, but demotes no agent.
+    assert_eq!(parties.report("first", "load", (1, 1)).await.unwrap(), [2]);
+    wait_until("closed", || closed(&parties, 2)).await;
+    assert_eq!(
+        parties
+            .send_reading("first", errors_of(&parties, "other", 1))
+            .await
+            .unwrap(),
+        [3]
+    );
+    wait_until("closed", || closed(&parties, 3)).await;
+    let grant = |name| {
+        parties
+            .cluster
+            .world(|it| it.governance().grants[&it.grant(name)].grant.clone())
+    };
+    assert_eq!(
+        (
+            grant("agent").restorable_tier_optional,
+            grant("other").max_tier
+        ),
+        (Some(Tier::A2), Tier::A2)
+    );
 }

@@ -149,6 +149,7 @@ pub(super) fn draft(
         sentinel: SentinelRules {
             allowed,
             forbidden: Vec::new(),
+            demotes: true,
         },
         repositories,
         parties,

@@ -52,7 +52,8 @@ const COMMENTS: [(&str, &str); 11] = [
     (
         "[sentinel]",
         "What the sentinel lets intents change, as REPOSITORY:PREFIX. Resets and changes of the organism\n\
-         need the lines that begin with \"organism:\". The repository * means all that persons add later.",
+         need the lines that begin with \"organism:\". The repository * means all that persons add later.\n\
+         With `demotes`, the sentinel stops and demotes an agent that has too many errors under an evidence rule.",
     ),
     (
         "[[parties]]",
@@ -97,7 +98,7 @@ impl Plan {
     }
 }
 
-/// The sentinel's rules: the section `[rules]` of its configuration.
+/// The sentinel's rules: the sections `[rules]` and `[[signals]]` of its configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SentinelRules {
@@ -106,6 +107,9 @@ pub(crate) struct SentinelRules {
     /// What no intent may change.
     #[serde(default)]
     pub(crate) forbidden: Vec<String>,
+    /// Whether the sentinel has the demotion signal. An earlier plan lacks this key, and keeps its bytes and its pin.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) demotes: bool,
 }
 
 /// A passkey of a person.

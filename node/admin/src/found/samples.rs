@@ -98,6 +98,7 @@ pub(crate) fn plan() -> Plan {
         sentinel: SentinelRules {
             allowed: [&["shop:refs/heads/".to_owned()][..], &own_resources()].concat(),
             forbidden: Vec::new(),
+            demotes: true,
         },
         parties: parties
             .map(|((role, name), number)| party(number, *role, name))

@@ -29,6 +29,15 @@ pub(super) fn of(plan: &Plan, created_at: u64) -> Result<String, Failure> {
         ("repositories", list(&plan.repositories)),
         ("sentinel allows", list(&plan.sentinel.allowed)),
         ("sentinel forbids", list(&plan.sentinel.forbidden)),
+        (
+            "sentinel demotes",
+            if plan.sentinel.demotes {
+                "agents with too many errors"
+            } else {
+                "no agent"
+            }
+            .to_owned(),
+        ),
         ("passkeys", list(&plan.passkey_classes)),
         ("persons approve at", list(sites)),
         (

@@ -1,6 +1,6 @@
 //! Runs a command in the sandbox of a runner service, and stores its log in the gated repository.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -47,6 +47,17 @@ pub struct Task<'a> {
     pub time_limit: Duration,
     /// What it may keep.
     pub cache: Cache,
+    /// The release that it checks.
+    pub artifacts: Option<&'a Artifacts>,
+}
+
+/// The files of a release candidate. A command can read them, and cannot change them.
+#[derive(Clone, Debug)]
+pub struct Artifacts {
+    /// The folder with exactly the files of the manifest.
+    pub folder: PathBuf,
+    /// The version in the manifest.
+    pub version: String,
 }
 
 /// How a command uses the cache with this key.
@@ -80,7 +91,9 @@ pub(crate) struct Workspace<'a> {
     commit: (ObjectId, ObjectFormat),
     /// Why the repository, which answers, does not give the commit.
     unfetched: Option<String>,
-    _folder: TempDir,
+    /// The release that the command checks.
+    pub(crate) artifacts: Option<Artifacts>,
+    pub(crate) folder: TempDir,
 }
 
 impl<'a> Workspace<'a> {
@@ -121,7 +134,8 @@ impl<'a> Workspace<'a> {
             git: Git::in_folder(&folder.path().join("tree")),
             commit: (id, format),
             unfetched: unfetched.map(|it| it.text),
-            _folder: folder,
+            artifacts: None,
+            folder,
         })
     }
 
@@ -161,6 +175,21 @@ impl<'a> Workspace<'a> {
             .split_terminator('\0')
             .map(str::to_owned)
             .collect())
+    }
+
+    /// Whether the commit has landed on a branch.
+    ///
+    /// # Errors
+    /// [`Failure`] if the repository does not give the branch.
+    pub(crate) fn is_on(&self, reference: &str) -> Result<bool, Failure> {
+        let ((id, format), repo) = (&self.commit, &self.attest.repo);
+        let listed = source::refs(repo, &[reference.to_owned()])?;
+        let Some((_, head)) = listed.iter().find(|(name, _)| name == reference) else {
+            return Ok(false);
+        };
+        checkout::fetch(self.git.folder(), repo, head, &Reporter::default())?;
+        let head = self.git.resolve(head, *format)?;
+        Ok(self.git.commit(id, *format).is_ok() && self.git.is_ancestor(id, &head)?)
     }
 
     /// The blocks in the commit, which differs from its base in these paths.
@@ -247,6 +276,7 @@ impl<'a> Workspace<'a> {
                     command: &attest.command,
                     time_limit,
                     cache,
+                    artifacts: self.artifacts.as_ref(),
                 };
                 let TaskEnd {
                     status,

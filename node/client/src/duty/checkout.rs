@@ -40,7 +40,7 @@ pub struct Change {
     pub diff: String,
 }
 
-fn object_id(commit: &Bytes) -> Result<(ObjectId, ObjectFormat), GitError> {
+pub(crate) fn object_id(commit: &Bytes) -> Result<(ObjectId, ObjectFormat), GitError> {
     ObjectId::of_bytes(&commit.0).ok_or_else(|| GitError::NoCommit(hex::encode(&commit.0)))
 }
 
@@ -173,35 +173,7 @@ impl<'a> Checkout<'a> {
         if self.git.line(&["rev-parse", &format!("{commit}^@")])? != base {
             return Err(usage("the base is not the only parent of the commit"));
         }
-        let compare = [
-            "diff-tree",
-            "-r",
-            "--no-renames",
-            "--ignore-submodules=none",
-            &base,
-            &commit,
-        ];
-        // One zero byte must not hide a source file from its reviewer.
-        let arguments = [&compare[..], &["-p", "--text"]].concat();
-        let (diff, is_cut) = self
-            .git
-            .run_limited(&arguments, DIFF_BYTES_MAX, DIFF_TIMEOUT)
-            .await?;
-        if is_cut {
-            return Err(usage(&format!(
-                "the diff has more than {DIFF_BYTES_MAX} bytes"
-            )));
-        }
-        let paths = self
-            .git
-            .run(&[&compare[..], &["-z", "--name-only"]].concat())?;
-        Ok(Change {
-            paths: String::from_utf8_lossy(&paths)
-                .split_terminator('\0')
-                .map(str::to_owned)
-                .collect(),
-            diff: String::from_utf8_lossy(&diff).replace('\0', "\\0"),
-        })
+        compare(&self.git, &base, &commit).await
     }
 
     /// Pushes a commit to the gate as a candidate.
@@ -229,4 +201,37 @@ impl<'a> Checkout<'a> {
         })
         .await
     }
+}
+
+/// Compares two commits or trees of a clone.
+///
+/// # Errors
+/// A failure of usage if the diff is too large.
+pub(crate) async fn compare(git: &Git, base: &str, commit: &str) -> Result<Change, Failure> {
+    let compare = [
+        "diff-tree",
+        "-r",
+        "--no-renames",
+        "--ignore-submodules=none",
+        base,
+        commit,
+    ];
+    // One zero byte must not hide a source file from its reviewer.
+    let arguments = [&compare[..], &["-p", "--text"]].concat();
+    let (diff, is_cut) = git
+        .run_limited(&arguments, DIFF_BYTES_MAX, DIFF_TIMEOUT)
+        .await?;
+    if is_cut {
+        return Err(usage(&format!(
+            "the diff has more than {DIFF_BYTES_MAX} bytes"
+        )));
+    }
+    let paths = git.run(&[&compare[..], &["-z", "--name-only"]].concat())?;
+    Ok(Change {
+        paths: String::from_utf8_lossy(&paths)
+            .split_terminator('\0')
+            .map(str::to_owned)
+            .collect(),
+        diff: String::from_utf8_lossy(&diff).replace('\0', "\\0"),
+    })
 }

@@ -55,9 +55,14 @@ impl Client {
             highest: it.highest,
             ..v1::Reading::default()
         });
-        let request = v1::ReportRequest {
-            readings: readings.collect(),
-        };
+        self.send_readings(readings.collect()).await
+    }
+
+    pub(crate) async fn send_readings(
+        &self,
+        readings: Vec<v1::Reading>,
+    ) -> Result<Readings, Failure> {
+        let request = v1::ReportRequest { readings };
         let answer = world::timeout(self.deadline(), sentinel(self)?.report(request)).await;
         let answer = answer
             .map_err(|late| {

@@ -1,5 +1,7 @@
 //! Duties that only read: the review of a commit, and the answers in a panel. What the program changes is thrown away.
 
+use std::path::Path;
+
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
 use redlatch_client::{ExitCode, Failure, escape};
@@ -11,12 +13,18 @@ use super::prompt::{Prompt, Role};
 use super::{Agent, failure};
 
 /// The verdict about a commit that an honest worker does not deliver.
-fn rejection(reason: &str) -> ReviewV1 {
+pub(super) fn rejection(reason: &str) -> ReviewV1 {
     ReviewV1 {
         verdict: ReviewVerdict::Reject,
         summary: LongText::lossy(&reason.chars().take(2_000).collect::<String>()),
         findings: Vec::new(),
     }
+}
+
+/// A stored verdict, and the salt of its seal.
+pub(super) fn sealed(entry: &Path) -> Result<(ReviewV1, Digest), Failure> {
+    Canonical::from_canonical(&file::read_file(entry)?)
+        .map_err(|_| failure(format!("{} is damaged", entry.display())))
 }
 
 impl Agent {
@@ -29,7 +37,8 @@ impl Agent {
             .as_deref()
             .filter(|it| it.reviewers.contains(assignment.subject()));
         let terms = terms.ok_or_else(|| failure("the contract does not name this reviewer"))?;
-        self.provider.admit_review(terms)?;
+        self.provider.check_reviewer()?;
+        self.provider.check_hosts(&terms.hosts)?;
         let packet = assignment.packet(&contract).await?;
         let commit = assignment.proven_change(|change| match change {
             RunChange::Delivered(commit) => Some(commit.clone()),
@@ -79,7 +88,7 @@ impl Agent {
             let answer = self.answer(assignment, Role::Member).await?;
             file::create_file(&entry, &(answer, random()).to_canonical(), Access::Private)?;
         }
-        let (answer, salt) = self.sealed(assignment)?;
+        let (answer, salt) = sealed(&entry)?;
         assignment
             .report(RunActV1::Seal(answer.seal(
                 &assignment.id,
@@ -94,7 +103,7 @@ impl Agent {
         assignment
             .proven_change(|it| (*it == RunChange::SealsClosed).then_some(()))
             .await?;
-        let (answer, salt) = self.sealed(assignment)?;
+        let (answer, salt) = sealed(&self.entry(assignment))?;
         assignment.report(RunActV1::Reveal(answer, salt)).await?;
         let entry = self.entry(assignment);
         Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
@@ -103,12 +112,6 @@ impl Agent {
     pub(super) async fn choose(&self, assignment: &Assignment) -> Result<(), Failure> {
         let answer = self.answer(assignment, Role::Chair).await?;
         assignment.report(RunActV1::Choose(answer)).await
-    }
-
-    fn sealed(&self, assignment: &Assignment) -> Result<(ReviewV1, Digest), Failure> {
-        let entry = self.entry(assignment);
-        Canonical::from_canonical(&file::read_file(&entry)?)
-            .map_err(|_| failure(format!("{} is damaged", entry.display())))
     }
 
     async fn answer(&self, assignment: &Assignment, role: Role) -> Result<ReviewV1, Failure> {

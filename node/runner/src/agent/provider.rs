@@ -1,6 +1,6 @@
 //! Starts the configured program or asks the configured model, and knows whether this host is ready for that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,7 +37,9 @@ const READY_TIME_LIMIT: Duration = Duration::from_secs(60);
 /// How often a host that is not ready is tried again.
 const READY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often one question is asked at most. No budget covers these calls.
-const ASKS_MAX: u32 = 5;
+const ASKS_MAX: usize = 5;
+/// How many calls are remembered for that limit.
+const ASKS_KEPT: usize = 4_096;
 /// Most bytes of a program's answer and patch.
 const OUTPUT_BYTES_MAX: u64 = 64 << 20;
 /// How much of the end of a log says why a program has failed.
@@ -175,8 +177,19 @@ struct State {
     /// No run starts before, so that a short outage does not use up all attempts.
     paused_until: Option<Monotonic>,
     log: Option<(Digest, Arc<LiveLog>)>,
-    /// The last question, and how often it was asked.
-    asked: Option<(Digest, u32)>,
+    /// The question of each recent call, the latest first. Several questions can be open at a time.
+    asked: VecDeque<Digest>,
+}
+
+impl State {
+    fn has_tries(&self, id: Digest) -> bool {
+        self.asked.iter().filter(|it| **it == id).count() < ASKS_MAX
+    }
+
+    fn count_try(&mut self, id: Digest) {
+        self.asked.push_front(id);
+        self.asked.truncate(ASKS_KEPT);
+    }
 }
 
 impl Provider {
@@ -273,9 +286,9 @@ impl Provider {
         })
     }
 
-    pub(super) fn admit_review(&self, terms: &WorkTermsV1) -> Result<(), Failure> {
+    pub(super) fn check_reviewer(&self) -> Result<(), Failure> {
         match self.setup.role {
-            Role::Reviewer => self.check_hosts(&terms.hosts),
+            Role::Reviewer => Ok(()),
             _ => Err(failure("this service is no reviewer")),
         }
     }
@@ -384,7 +397,8 @@ impl Provider {
             .variables
             .extend(variables.map(|(name, value)| (name.to_owned(), value)));
         program.output = Some(output.clone());
-        // The log of a member would show its sealed answer.
+        program.artifacts = prompt.artifacts.cloned();
+        // Only a run has a live log. That of a member would show its sealed answer.
         if matches!(prompt.role, Role::Worker | Role::Reviewer) {
             program.live = self.live_log(id);
         }
@@ -423,6 +437,15 @@ impl Provider {
         Err(Fault(RunEnd::ProgramFailed, reason))
     }
 
+    /// Refuses a question that has had all its tries.
+    pub(super) fn check_tries(&self, id: Digest) -> Result<(), Failure> {
+        if !self.state().has_tries(id) {
+            return Err(failure(format!("no verdict after {ASKS_MAX} tries"))
+                .hint("repair the provider, and restart this service"));
+        }
+        Ok(())
+    }
+
     /// The verdict of the model or program. Any failure is no verdict, and never an approval.
     pub(super) async fn ask(
         &self,
@@ -431,16 +454,8 @@ impl Provider {
         prompt: &Prompt<'_>,
         seconds: u64,
     ) -> Result<ReviewV1, Failure> {
-        let earlier = self
-            .state()
-            .asked
-            .filter(|(it, _)| *it == id)
-            .map_or(0, |(_, count)| count);
-        if earlier >= ASKS_MAX {
-            return Err(failure(format!("no verdict after {ASKS_MAX} tries"))
-                .hint("repair the provider, and restart this service"));
-        }
-        self.state().asked = Some((id, earlier + 1));
+        self.check_tries(id)?;
+        self.state().count_try(id);
         if let Some(model) = &self.setup.model {
             let answer = model.ask(&prompt.instructions(), &prompt.data()).await;
             return reply::review(&answer.map_err(failure)?, b"");
@@ -470,4 +485,20 @@ fn read_output(path: &Path, masker: Masker) -> Result<Output, Failure> {
         patch: patch.to_vec(),
         masker,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_questions_that_fail_in_turn_each_get_their_tries_once() {
+        let mut state = State::default();
+        let questions = [Digest([1; 32]), Digest([2; 32])];
+        for id in questions.repeat(ASKS_MAX) {
+            assert!(state.has_tries(id));
+            state.count_try(id);
+        }
+        assert_eq!(questions.map(|it| state.has_tries(it)), [false; 2]);
+    }
 }

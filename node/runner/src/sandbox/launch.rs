@@ -44,6 +44,15 @@ const SYSTEM: [&str; 23] = [
     "/etc/ssl/openssl.cnf",
     "/etc/fonts",
 ];
+/// Where a command finds its checkout, its own folder, the caches to read and to fill, its output and the files of a release.
+const MOUNTS: [&str; 6] = [
+    "/source",
+    "/check",
+    "/cache",
+    "/next-cache",
+    "/output",
+    "/artifacts",
+];
 /// The first of 512 user ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
 const FIRST_USER: u32 = 60_600;
 /// Runs inside: copies checkout and cache, runs the script, and keeps the home folder if that is asked for.
@@ -86,6 +95,7 @@ impl Launch {
         next: Option<&Path>,
     ) -> io::Result<Launch> {
         let (tree, output) = (program.tree.as_path(), program.output.as_deref());
+        let files = program.artifacts.as_ref().map(|it| it.folder.as_path());
         let parent = tree.parent().ok_or(io::ErrorKind::NotFound)?;
         let own = tempfile::tempdir_in(parent)?;
         let [high, low, ..] = random().0;
@@ -100,7 +110,8 @@ impl Launch {
                 .args(["-R", "-h", &format!("{user}:{user}")])
                 .args([tree, own.path()])
                 .args(next)
-                .args(output);
+                .args(output)
+                .args(files);
             chown
                 .status()?
                 .success()
@@ -114,27 +125,30 @@ impl Launch {
             is_isolated,
             own,
         };
-        let host = [Some(tree), Some(launch.own.path()), filled, next, output]
-            .map(|it| it.map(Path::to_owned));
+        let host = [
+            Some(tree),
+            Some(launch.own.path()),
+            filled,
+            next,
+            output,
+            files,
+        ]
+        .map(|it| it.map(Path::to_owned));
         let mut inside = host.clone();
         if is_isolated {
-            for (path, name) in
-                inside
-                    .iter_mut()
-                    .zip(["/source", "/check", "/cache", "/next-cache", "/output"])
-            {
+            for (path, name) in inside.iter_mut().zip(MOUNTS) {
                 *path = path.is_some().then(|| name.into());
             }
             launch.bubblewrap(config, &host)?;
         }
-        let [source, work, filled, next, output] = inside.map(Option::unwrap_or_default);
+        let [source, work, filled, next, output, files] = inside.map(Option::unwrap_or_default);
         let script = match program.is_check {
             true => {
                 self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?
             }
             false => program.command.clone(),
         };
-        launch.set_variables(config, program, &work, &output);
+        launch.set_variables(config, program, &work, &output, &files);
         launch.add(["/bin/sh", "-c", ENTER, "sh", &script]);
         launch.add([source, work, filled, next]);
         Ok(launch)
@@ -146,6 +160,7 @@ impl Launch {
         program: &Program,
         work: &Path,
         output: &Path,
+        files: &Path,
     ) {
         let home = work.join("home").display().to_string();
         let standard = [
@@ -163,6 +178,12 @@ impl Launch {
             .map(|(name, value)| (name.clone(), value.replace("$HOME", &home)));
         self.variables.extend(configured);
         self.variables.extend(program.variables.clone());
+        if let Some(artifacts) = &program.artifacts {
+            self.variables.extend([
+                ("REDLATCH_ARTIFACTS".to_owned(), files.display().to_string()),
+                ("REDLATCH_VERSION".to_owned(), artifacts.version.clone()),
+            ]);
+        }
         if program.output.is_some() {
             self.variables
                 .insert("REDLATCH_OUTPUT".to_owned(), output.display().to_string());
@@ -181,7 +202,7 @@ impl Launch {
     fn bubblewrap(
         &mut self,
         config: &SandboxConfig,
-        host: &[Option<PathBuf>; 5],
+        host: &[Option<PathBuf>; 6],
     ) -> io::Result<()> {
         self.add([program("bwrap")?]);
         self.add([
@@ -237,11 +258,11 @@ impl Launch {
         Ok(())
     }
 
-    /// `host` has the checkout, the own folder, the caches to read and to fill, and the file for the output.
+    /// Takes the host's path for each of [`MOUNTS`].
     fn mounts(
         &mut self,
         config: &SandboxConfig,
-        [tree, _, filled, next, output]: &[Option<PathBuf>; 5],
+        [tree, _, filled, next, output, files]: &[Option<PathBuf>; 6],
     ) -> io::Result<()> {
         self.add(["--proc", "/proc", "--dev", "/dev"]);
         let size = config.disk_bytes_max.to_string();
@@ -285,6 +306,7 @@ impl Launch {
             ("--ro-bind", filled, "/cache"),
             ("--bind", next, "/next-cache"),
             ("--bind", output, "/output"),
+            ("--ro-bind", files, "/artifacts"),
         ];
         for (option, host, inside) in mounts {
             self.add(

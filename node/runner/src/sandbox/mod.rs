@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   /usr, toolchains, a few files of /etc     read-only
+//!   /artifacts, for a release                 read-only
 //!   /check/tree, /check/home, /tmp, /dev/shm  in memory, of limited size, gone at the end
 //!   processes, network, IPC                   namespaces of its own
 //! ```
@@ -26,7 +27,7 @@ use std::{fs, io};
 
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use redlatch_client::attest::{Cache, Sandbox, Task, TaskEnd};
+use redlatch_client::attest::{Artifacts, Cache, Sandbox, Task, TaskEnd};
 use redlatch_client::secret::Masker;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::FileError;
@@ -56,6 +57,8 @@ pub(crate) struct Program {
     pub(crate) variables: BTreeMap<String, String>,
     /// The one file of the host that it can write, as `$REDLATCH_OUTPUT`.
     pub(crate) output: Option<PathBuf>,
+    /// The release that it checks or judges.
+    pub(crate) artifacts: Option<Artifacts>,
     pub(crate) masker: Masker,
     pub(crate) live: Arc<LiveLog>,
 }
@@ -71,6 +74,7 @@ impl Program {
             idle_limit: Duration::MAX,
             variables: BTreeMap::new(),
             output: None,
+            artifacts: None,
             masker: Masker::default(),
             live: Arc::default(),
         }
@@ -300,6 +304,7 @@ impl Sandbox for Bubblewrap {
         Box::pin(self.run_program(Program {
             is_check: true,
             cache: task.cache,
+            artifacts: task.artifacts.cloned(),
             ..Program::new(task.tree, task.command, task.time_limit)
         }))
     }

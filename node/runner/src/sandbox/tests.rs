@@ -39,6 +39,7 @@ fn run_with(
         command,
         time_limit: Duration::from_secs(seconds),
         cache,
+        artifacts: None,
     };
     let end = futures::executor::block_on(sandbox.run(task)).expect("the sandbox must work");
     (
@@ -228,4 +229,27 @@ fn a_silent_program_is_stopped_and_its_checkout_is_found_until_it_is_removed() {
     );
     drop(folder);
     assert_eq!(sandbox.leftover("run").expect("readable"), None);
+}
+
+#[test]
+fn a_gate_reads_the_files_of_its_release_and_cannot_change_them() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let own = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
+    let [tree, folder] = ["tree", "artifacts"].map(|it| own.path().join(it));
+    fs::create_dir(&tree)
+        .and_then(|()| fs::create_dir(&folder))
+        .expect("made");
+    fs::write(folder.join("app"), "tested\n").expect("written");
+    let task = Task {
+        tree: &tree,
+        command: "cd $REDLATCH_ARTIFACTS; { echo other >app; rm -f app; touch more; } 2>/dev/null; echo $REDLATCH_VERSION *; cat app",
+        time_limit: Duration::from_secs(600),
+        cache: Cache::None,
+        artifacts: Some(&Artifacts {
+            folder,
+            version: "1.0".to_owned(),
+        }),
+    };
+    let end = futures::executor::block_on(sandbox.run(task)).expect("the sandbox must work");
+    assert_eq!(String::from_utf8_lossy(&end.log), "1.0 app\ntested\n");
 }

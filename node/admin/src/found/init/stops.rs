@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use redlatch_client::config::is_unset;
 use redlatch_link::transport::Tls;
-use redlatch_types::records::{CALLS, GenesisV1, ORGANISM_REALM};
+use redlatch_types::records::{CALLS, DEMOTION_SIGNAL, GenesisV1, ORGANISM_REALM, RELEASES};
 use redlatch_types::sentinel_rules::EVERY_ADDED;
 use serde::Serialize;
 
@@ -29,7 +29,22 @@ pub(crate) struct SentinelToml {
     keys: SentinelKeys,
     listen: SentinelListen,
     rules: SentinelRules,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    signals: Vec<Signal>,
     tls: Tls,
+}
+
+/// An entry of `[[signals]]`.
+#[derive(Default, Serialize)]
+pub(crate) struct Signal {
+    name: &'static str,
+}
+
+/// The signals of a sentinel with these rules.
+pub(crate) fn signals(rules: &SentinelRules) -> Vec<Signal> {
+    Vec::from_iter(rules.demotes.then_some(Signal {
+        name: DEMOTION_SIGNAL,
+    }))
 }
 
 #[derive(Serialize)]
@@ -87,14 +102,14 @@ pub(crate) fn own_resources() -> [String; 8] {
 }
 
 /// The sentinel's rules that allow every branch and tag of these repositories, and of those that persons add. They also allow
-/// the calls of every effector that persons admit.
+/// the calls and releases of every effector that persons admit.
 pub(crate) fn all_refs<'a>(repositories: impl Iterator<Item = &'a str>) -> Vec<String> {
     let starts = repositories
         .map(|it| format!("{it}:"))
         .chain([EVERY_ADDED.to_owned()]);
     starts
         .flat_map(|it| ["heads", "tags"].map(|kind| format!("{it}refs/{kind}/")))
-        .chain([format!("{EVERY_ADDED}{CALLS}")])
+        .chain([CALLS, RELEASES].map(|it| format!("{EVERY_ADDED}{it}")))
         .collect()
 }
 
@@ -113,6 +128,7 @@ pub(super) fn development_rules(genesis: &GenesisV1) -> SentinelRules {
     SentinelRules {
         allowed,
         forbidden: Vec::new(),
+        demotes: true,
     }
 }
 
@@ -137,7 +153,12 @@ pub(crate) fn sentinel(
             service: listen[0],
             diagnostics: listen[1],
         },
-        rules,
+        signals: signals(&rules),
+        // The section `[rules]` has no such key.
+        rules: SentinelRules {
+            demotes: false,
+            ..rules
+        },
         tls: files.tls,
     }
 }

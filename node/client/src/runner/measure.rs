@@ -1,0 +1,132 @@
+//! Counts cases in the proven journal, answers requests for measurements, and reports agents with too many errors.
+
+use std::time::Duration;
+
+use redlatch_journal::evidence::{EvidenceJob, Ledger};
+use redlatch_proto::v1;
+use redlatch_types::records::{DEMOTION_SIGNAL, EvidenceActV1, EvidenceRuleV1};
+use redlatch_types::{Digest, EventId, Refusal, SubjectId};
+
+use crate::client::Client;
+use crate::failure::{Failure, usage};
+
+/// How long the sentinel may take. Measurements wait meanwhile.
+const SENTINEL_DEADLINE: Duration = Duration::from_secs(3);
+/// The refusals of a measurement whose request is answered, replaced or void by now.
+const OUTDATED: [Refusal; 4] = [
+    Refusal::AlreadySpent,
+    Refusal::SelfAuthorization,
+    Refusal::StaleScope,
+    Refusal::Expired,
+];
+
+/// One runner's count of all cases. It is kept in memory only.
+pub struct Measurer {
+    client: Client,
+    runner: SubjectId,
+    ledger: Ledger,
+}
+
+impl Measurer {
+    /// A measurer that has read nothing.
+    ///
+    /// # Errors
+    /// [`Failure`] if the client's certificate names no subject.
+    pub fn new(client: Client) -> Result<Measurer, Failure> {
+        let runner = client.credentials().identity().name.parse();
+        Ok(Measurer {
+            runner: runner
+                .map_err(|error| usage(&format!("the name in the certificate: {error}")))?,
+            client,
+            ledger: Ledger::default(),
+        })
+    }
+
+    fn is_listed_in(&self, rule: Option<&EvidenceRuleV1>) -> bool {
+        rule.is_some_and(|it| it.runners.contains(&self.runner))
+    }
+
+    /// Reads and proves the new leaves. Returns whether the evidence rule lists this runner; otherwise it reads none.
+    /// Use the other methods only after this one has returned `true`.
+    ///
+    /// # Errors
+    /// [`Failure`] if the nodes do not prove the leaves.
+    pub async fn catch_up(&mut self) -> Result<bool, Failure> {
+        let client = self.client.for_call().await?;
+        if !self.is_listed_in(self.ledger.state.authority.evidence_rule()) {
+            let constitution = client.in_force().await?.constitution;
+            if !self.is_listed_in(constitution.evidence_optional.as_deref()) {
+                return Ok(false);
+            }
+        }
+        client.catch_up(&mut self.ledger).await?;
+        Ok(self.is_listed_in(self.ledger.state.authority.evidence_rule()))
+    }
+
+    /// Whether the leaves so far have this request.
+    pub fn knows(&self, cohort: &Digest, request: EventId) -> bool {
+        self.ledger.cases.answer(cohort, request).is_some()
+    }
+
+    /// Answers each request that waits for this runner.
+    ///
+    /// # Errors
+    /// [`Failure`] if the journal refuses a measurement, or if no node answers.
+    pub async fn answer_requests(&self) -> Result<(), Failure> {
+        let (state, cases) = (&self.ledger.state.authority, &self.ledger.cases);
+        let runner = state
+            .governance
+            .as_ref()
+            .and_then(|it| it.enrolled(&self.runner));
+        for job in runner.map(|it| state.evidence_jobs(it)).unwrap_or_default() {
+            if let EvidenceJob::Measure(cohort, request) = job
+                && let Some(measurement) = cases.answer(&cohort, request)
+            {
+                let act = EvidenceActV1::Measure(Box::new(measurement.clone()));
+                match self.client.for_call().await?.record_evidence(&act).await {
+                    Err(failure) if failure.refusal.is_some_and(|it| OUTDATED.contains(&it)) => {}
+                    result => result?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports each agent that acts alone and has too many errors. Returns these agents.
+    ///
+    /// # Errors
+    /// The first [`Failure`], after all agents were tried.
+    pub async fn report_errors(&self) -> Result<Vec<SubjectId>, Failure> {
+        let mut results = Vec::new();
+        for (agent, errors) in self.ledger.cases.demotions(&self.ledger.state.authority) {
+            results.push(self.report(&agent, errors).await.map(|()| agent));
+        }
+        results.into_iter().collect()
+    }
+
+    /// Asks whether the sentinel would accept a report. Stops nothing.
+    ///
+    /// # Errors
+    /// [`Failure`] with the reason why no agent would be demoted.
+    pub async fn probe_sentinel(&self) -> Result<(), Failure> {
+        self.report(&self.runner, 0).await
+    }
+
+    async fn report(&self, subject: &SubjectId, errors: u64) -> Result<(), Failure> {
+        let errors = i64::try_from(errors).unwrap_or(i64::MAX);
+        let governance = self.ledger.state.authority.governance.as_ref();
+        let reading = v1::Reading {
+            name: DEMOTION_SIGNAL.to_owned(),
+            lowest: errors,
+            highest: errors,
+            subject: subject.to_string(),
+            autonomy_epoch: governance.map_or(0, |it| it.epoch.autonomy_epoch.0),
+        };
+        let client = self
+            .client
+            .for_call()
+            .await?
+            .with_deadline(SENTINEL_DEADLINE);
+        client.send_readings(vec![reading]).await.map(drop)
+    }
+}

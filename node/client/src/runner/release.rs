@@ -1,0 +1,231 @@
+//! The gates and the review of a release candidate. Each job fetches the files again, and compares them with the manifest.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::Path;
+
+use redlatch_journal::IndexKey;
+use redlatch_journal::summary::manifest_terms;
+use redlatch_link::file::FileError;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    EvidenceActV1, GateVerdict, ManifestV1, MissionChange, ReleaseFileV1,
+};
+use redlatch_types::{MissionNumber, Name, Refusal};
+
+use super::Material;
+use super::review::{DOCUMENT_BYTES_MAX, document};
+use crate::attest::isolated::Workspace;
+use crate::attest::{Artifacts, Attest, Cache, Sandbox};
+use crate::checks::{log_end, read_log};
+use crate::client::{Client, Signer};
+use crate::duty::{Remark, through_outage, unproven};
+use crate::failure::{Failure, usage};
+use crate::git::Git;
+use crate::mission::facts::MissionFacts;
+
+/// A candidate that persons have confirmed, and whose terms name this service.
+pub struct ProvenRelease {
+    /// Its manifest.
+    pub manifest: ManifestV1,
+    mission: MissionNumber,
+    /// Path or URL of the repository.
+    address: String,
+    client: Client,
+    signer: Signer,
+}
+
+impl Client {
+    /// Reads the candidate of a mission. One node alone cannot make a service run its commands.
+    ///
+    /// # Errors
+    /// [`Failure`] unless receipts prove the manifest and its confirmation.
+    pub async fn proven_release(&self, mission: MissionNumber) -> Result<ProvenRelease, Failure> {
+        let client = self.for_call().await?;
+        let (signer, rules) = client.signer().await?;
+        let facts = MissionFacts::fetch(&client, mission).await?;
+        let own = &signer.subject.subject_id;
+        let manifest = facts
+            .brief
+            .manifest()
+            .filter(|it| it.terms.runners.contains(own) || it.terms.reviewers.contains(own));
+        let manifest = manifest
+            .ok_or_else(|| unproven("a release that names this service"))?
+            .clone();
+        let unconfirmed = || unproven("that persons have confirmed the release");
+        let opened = facts
+            .events
+            .iter()
+            .find(|it| it.change == MissionChange::Opened);
+        let key = IndexKey::Mission(mission, opened.ok_or_else(unconfirmed)?.head);
+        match client.proven(At::IndexKey(key.to_bytes())).await?.0 {
+            Event::Mission(it) if it.mission == mission && it.change == MissionChange::Opened => {
+                Ok(ProvenRelease {
+                    address: client
+                        .address_for_service(&rules, &manifest.terms.branch.repository)?,
+                    manifest,
+                    mission,
+                    client,
+                    signer,
+                })
+            }
+            _ => Err(unconfirmed()),
+        }
+    }
+}
+
+impl ProvenRelease {
+    /// Fetches all files into a new folder below `parent`. The inner failure names a file that differs from the manifest:
+    /// that is a result, while an outage is none.
+    async fn fetch_files(&self, parent: &Path) -> Result<Result<Artifacts, Failure>, Failure> {
+        let (folder, version) = (parent.join("artifacts"), self.manifest.version.to_string());
+        fs::create_dir(&folder).map_err(FileError::io("create", &folder))?;
+        match self
+            .client
+            .for_call()
+            .await?
+            .fetch_release_files(&self.manifest, &folder)
+            .await
+        {
+            Ok(()) => Ok(Ok(Artifacts { folder, version })),
+            Err(failure) if failure.refusal == Some(Refusal::CandidateMismatch) => Ok(Err(failure)),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Runs a gate, pushes its log, and reports the result, whether it has passed or not.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no result in the journal.
+    pub async fn run_gate(
+        &self,
+        gate: &Name,
+        sandbox: &dyn Sandbox,
+    ) -> Result<GateVerdict, Failure> {
+        let (manifest, terms) = (&self.manifest, &self.manifest.terms);
+        let (commit, branch) = (hex::encode(&manifest.commit.0), &terms.branch);
+        let (_, command) = terms
+            .required()
+            .find(|(it, _)| *it == gate)
+            .ok_or_else(|| unproven("the gate"))?;
+        let attest = Attest::of(
+            gate.clone(),
+            &branch.repository,
+            &self.address,
+            &commit,
+            command,
+            terms.time_limit_seconds,
+        );
+        let mut workspace = Workspace::fetch(sandbox, &attest)?;
+        let artifacts = match workspace.is_on(branch.reference.as_str())? {
+            true => self.fetch_files(workspace.folder.path()).await?,
+            false => Err(usage(&format!(
+                "commit {commit} has not landed on {}",
+                branch.reference
+            ))),
+        };
+        workspace.artifacts = artifacts.as_ref().ok().cloned();
+        let (mut receipt, log) = workspace.run(None, artifacts.err(), Cache::None).await?;
+        receipt.release_candidate_digest = manifest.digest();
+        if workspace.artifacts.is_some() {
+            receipt.artifact_digests = manifest.file_digests();
+        }
+        let (workspace, log) = (&workspace, &log);
+        through_outage(move || async move {
+            let scope = *self.client.for_call().await?.signed_status().await?.scope();
+            workspace.push(log, None, (&self.signer, scope))
+        })
+        .await?;
+        let verdict = receipt.verdict_and_findings.verdict;
+        self.client
+            .deliver_evidence(&EvidenceActV1::Gate(self.mission, Box::new(receipt)))
+            .await?;
+        Ok(verdict)
+    }
+
+    /// Fetches what a reviewer judges, below `parent`. A model has no tools, so the documents and the gates' logs are
+    /// also texts of the packet.
+    ///
+    /// # Errors
+    /// [`Failure`] unless receipts prove that the gates have passed, or if repository or effector do not answer.
+    pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
+        let manifest = &self.manifest;
+        let terms = manifest_terms(manifest)
+            .into_iter()
+            .map(|(name, value)| format!("\n{name}: {value}"));
+        let mut remarks = vec![Remark {
+            by: "journal".to_owned(),
+            kind: "manifest",
+            text: terms.collect(),
+        }];
+        for gate in &manifest.terms.gates {
+            if gate.command_optional.is_some() {
+                remarks.push(self.passed_gate(&gate.name).await?);
+            }
+        }
+        let task = format!("Release {} {}", manifest.terms.name, manifest.version);
+        let mut material = Material::fetch(
+            parent,
+            &self.address,
+            &manifest.commit,
+            &manifest.commit,
+            task,
+        )?;
+        match self.fetch_files(material.folder.path()).await? {
+            Ok(artifacts) => {
+                for (kind, file) in [
+                    ("rollback_plan", &manifest.rollback_plan),
+                    ("provenance", &manifest.provenance),
+                    ("sbom", &manifest.sbom),
+                ] {
+                    remarks.push(document(
+                        "proposer",
+                        kind,
+                        &beginning(&artifacts, file)?,
+                        file.bytes > DOCUMENT_BYTES_MAX,
+                    ));
+                }
+                material.artifacts = Some(artifacts);
+            }
+            Err(failure) => material.defect = Some(failure.text),
+        }
+        material.packet.findings = remarks;
+        Ok(material)
+    }
+
+    /// The end of the log of a gate that has passed.
+    async fn passed_gate(&self, gate: &Name) -> Result<Remark, Failure> {
+        let (client, key) = (
+            self.client.for_call().await?,
+            IndexKey::ReleaseGate(self.mission, gate.clone()),
+        );
+        if let Event::Evidence(act, origin) = client.proven(At::IndexKey(key.to_bytes())).await?.0
+            && let EvidenceActV1::Gate(_, receipt) = *act
+            && receipt.gate_id == *gate
+            && receipt.check(&self.manifest.digest()).is_ok()
+        {
+            let log = read_log(
+                &Git::in_folder(Path::new(".")),
+                &self.address,
+                &receipt.verdict_and_findings.log_digest,
+            )
+            .await;
+            let end = log.map_or_else(|failure| format!("\n{}", failure.text), |it| log_end(&it));
+            return Ok(Remark {
+                by: origin.subject_id.to_string(),
+                kind: "gate",
+                text: format!("{gate} has passed{end}"),
+            });
+        }
+        Err(unproven(&format!("that the gate {gate} has passed")))
+    }
+}
+
+fn beginning(artifacts: &Artifacts, file: &ReleaseFileV1) -> Result<Vec<u8>, FileError> {
+    let (path, mut bytes) = (artifacts.folder.join(file.name.as_str()), Vec::new());
+    File::open(&path)
+        .and_then(|it| it.take(DOCUMENT_BYTES_MAX).read_to_end(&mut bytes))
+        .map_err(FileError::io("read", &path))?;
+    Ok(bytes)
+}

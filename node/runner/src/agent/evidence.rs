@@ -1,0 +1,165 @@
+//! A reviewer's jobs outside runs: the review of a release, and the sealed verdicts by which it is measured.
+//!
+//! ```text
+//!   landing ─▶ program ─▶ inbox, on disk ─▶ Seal ─▶ persons decide, proven ─▶ Reveal
+//! ```
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use redlatch_client::Failure;
+use redlatch_client::client::random;
+use redlatch_client::runner::{EvidenceJob, Material, ProvenLanding};
+use redlatch_link::file::{self, Access};
+use redlatch_types::limits::{INTENT_TTL_MS_MAX, SEAL_TTL_MS};
+use redlatch_types::records::{EvidenceActV1, ReviewV1};
+use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber};
+
+use super::judge::{rejection, sealed};
+use super::prompt::{Prompt, Role};
+use super::{Agent, failure};
+
+/// How long the program may take for a landing. The reviews of runs wait meanwhile.
+const LANDING_SECONDS: u64 = 10 * 60;
+
+fn prompt(role: Role, material: &Material) -> Prompt<'_> {
+    Prompt {
+        commit: material.commit.clone(),
+        diff: &material.diff,
+        artifacts: material.artifacts.as_ref(),
+        ..Prompt::new(role, &material.packet, &material.packet.base)
+    }
+}
+
+impl Agent {
+    pub(super) async fn serve_evidence(&self, job: &[u8]) -> Result<(), Failure> {
+        self.provider.check_reviewer()?;
+        self.client.refresh_rosters().await?;
+        let act = match EvidenceJob::from_canonical(job) {
+            Ok(EvidenceJob::Seal(intent)) => Box::pin(self.seal_verdict(intent)).await?,
+            Ok(EvidenceJob::Reveal(intent)) => Box::pin(self.reveal_verdict(intent)).await?,
+            Ok(EvidenceJob::Review(mission)) => Box::pin(self.review_release(mission)).await?,
+            _ => return Err(failure("a reviewer of this version has no such job")),
+        };
+        self.client.deliver_evidence(&act).await?;
+        tracing::info!(act = act.word(), "recorded evidence");
+        Ok(())
+    }
+
+    async fn verdict(
+        &self,
+        id: Digest,
+        material: &Material,
+        prompt: &Prompt<'_>,
+        seconds: u64,
+    ) -> Result<ReviewV1, Failure> {
+        match &material.defect {
+            Some(defect) => Ok(rejection(defect)),
+            None => {
+                self.provider
+                    .ask(id, material.tree(), prompt, seconds)
+                    .await
+            }
+        }
+    }
+
+    async fn review_release(&self, mission: MissionNumber) -> Result<EvidenceActV1, Failure> {
+        let release = self.client.proven_release(mission).await?;
+        let (manifest, digest) = (&release.manifest, release.manifest.digest());
+        self.provider.check_hosts(&manifest.terms.hosts)?;
+        self.provider.check_tries(digest)?;
+        let material = release.material(self.provider.folder()).await?;
+        let prompt = Prompt {
+            manifest: digest.to_string(),
+            files: manifest
+                .files()
+                .map(|it| format!("{}  {}", it.digest, it.name))
+                .collect(),
+            ..prompt(Role::Release, &material)
+        };
+        let review = self
+            .verdict(
+                digest,
+                &material,
+                &prompt,
+                manifest.terms.time_limit_seconds,
+            )
+            .await?;
+        Ok(EvidenceActV1::Review(mission, digest, review))
+    }
+
+    /// The file of a verdict. Its extension is the state time until which the journal can ask for it, also after a recovery.
+    fn verdict_file(&self, landing: &ProvenLanding) -> PathBuf {
+        let until = landing.intent.expires_at.saturating_add(SEAL_TTL_MS);
+        self.inbox
+            .join(format!("{}.{until}", landing.intent.digest()))
+    }
+
+    /// Stores the verdict before its seal is sent, so that a restart can still show it.
+    async fn seal_verdict(&self, intent: IntentDigest) -> Result<EvidenceActV1, Failure> {
+        let landing = self.client.proven_landing(intent).await?;
+        let entry = self.verdict_file(&landing);
+        if !entry.exists() {
+            self.provider.check_tries(intent.0)?;
+            remove_expired(
+                &self.inbox,
+                landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX),
+            );
+            let material = landing.material(self.provider.folder()).await?;
+            let review = self
+                .verdict(
+                    intent.0,
+                    &material,
+                    &prompt(Role::Landing, &material),
+                    LANDING_SECONDS,
+                )
+                .await?;
+            file::create_file(&entry, &(review, random()).to_canonical(), Access::Private)?;
+        }
+        let (review, salt) = sealed(&entry)?;
+        Ok(EvidenceActV1::Seal(
+            intent,
+            review.seal(&intent.0, &landing.reviewer, &salt),
+        ))
+    }
+
+    async fn reveal_verdict(&self, intent: IntentDigest) -> Result<EvidenceActV1, Failure> {
+        let landing = self.client.proven_landing(intent).await?;
+        landing.check_decided().await?;
+        let (review, salt) = sealed(&self.verdict_file(&landing))?;
+        Ok(EvidenceActV1::Reveal(intent, review, salt))
+    }
+}
+
+/// Removes the verdicts that the journal no longer accepts at state time `now`. A file that stays does no harm.
+fn remove_expired(inbox: &Path, now: u64) {
+    for path in fs::read_dir(inbox)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|it| it.path())
+    {
+        let until = path
+            .extension()
+            .and_then(|it| it.to_str()?.parse::<u64>().ok());
+        if until.is_some_and(|it| it <= now) {
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn removes_expired_verdicts_and_no_file_of_a_run() {
+        let inbox = tempfile::tempdir().expect("a folder");
+        let files = ["ab.100", "ab.101", "12"].map(|it| inbox.path().join(it));
+        for file in &files {
+            fs::write(file, "").expect("written");
+        }
+        remove_expired(inbox.path(), 100);
+        assert_eq!(files.map(|it| it.exists()), [false, true, true]);
+    }
+}

@@ -1,0 +1,101 @@
+//! Follows the journal under an evidence rule. This needs no slot, so a long check delays no measurement and no demotion.
+
+use std::time::Duration;
+
+use redlatch_client::runner::Measurer;
+use redlatch_client::{Client, Failure};
+use redlatch_link::world::{self, Monotonic};
+use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
+use redlatch_types::{Digest, EventId};
+use tokio::sync::Mutex;
+
+/// Pause between two reads of the journal.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a runner that does not measure asks whether the rule lists it.
+const UNLISTED_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause until a request that the leader has named is looked for again.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// How often the sentinel is asked whether it would accept a report.
+const PROBE_INTERVAL: Duration = Duration::from_secs(60);
+
+const FAILING: GaugeName = GaugeName::new("redlatch_runner_is_measuring_failed");
+
+/// The measuring part of a runner.
+pub struct Measuring {
+    measurer: Mutex<Measurer>,
+    condition: Condition,
+    failing: Gauge,
+}
+
+impl Measuring {
+    /// Reads nothing yet.
+    ///
+    /// # Errors
+    /// As from [`Measurer::new`].
+    pub fn new(client: Client, diagnostics: &Diagnostics) -> Result<Measuring, Failure> {
+        let condition = diagnostics.readiness.condition("measuring", "");
+        condition.met();
+        Ok(Measuring {
+            measurer: Mutex::new(Measurer::new(client)?),
+            condition,
+            failing: diagnostics.metrics.gauge(
+                FAILING,
+                "1 while this runner cannot measure, or cannot report to the sentinel",
+                &[],
+            ),
+        })
+    }
+
+    /// Answers a request now. The leader ends this job if the request is replaced.
+    pub(crate) async fn answer(&self, cohort: Digest, request: EventId) -> Result<(), Failure> {
+        loop {
+            let mut measurer = self.measurer.lock().await;
+            if measurer.catch_up().await? && measurer.knows(&cohort, request) {
+                return measurer.answer_requests().await;
+            }
+            drop(measurer);
+            world::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Reports errors and answers requests. Never returns. After a failure the runner stays ready for its checks.
+    pub(crate) async fn follow(&self) {
+        let (mut probed_at, mut has_failed) = (None, false);
+        loop {
+            let round = self.round(&mut probed_at).await;
+            match &round {
+                Ok(_) => self.condition.met(),
+                Err(failure) => {
+                    if !has_failed {
+                        tracing::warn!(%failure, "cannot measure agents, or cannot report their errors");
+                    }
+                    self.condition.noted(format!(
+                        "agents with too many errors may keep their tier: {}",
+                        failure.text
+                    ));
+                }
+            }
+            has_failed = round.is_err();
+            self.failing.set(usize::from(has_failed));
+            world::sleep(round.unwrap_or(POLL_INTERVAL)).await;
+        }
+    }
+
+    /// Returns the pause until the next round.
+    async fn round(&self, probed_at: &mut Option<Monotonic>) -> Result<Duration, Failure> {
+        let mut measurer = self.measurer.lock().await;
+        if !measurer.catch_up().await? {
+            return Ok(UNLISTED_INTERVAL);
+        }
+        let reported = measurer.report_errors().await;
+        measurer.answer_requests().await?;
+        for agent in reported? {
+            tracing::warn!(%agent, "reported too many errors to the sentinel");
+        }
+        if probed_at.is_none_or(|it| it.elapsed() >= PROBE_INTERVAL) {
+            measurer.probe_sentinel().await?;
+            *probed_at = Some(Monotonic::now());
+        }
+        Ok(POLL_INTERVAL)
+    }
+}
