@@ -34,7 +34,7 @@ fn block() -> BlockV1 {
     }
 }
 
-fn ratify(change: impl FnOnce(&mut BlockV1)) -> ActionPayload {
+pub(super) fn ratify(change: impl FnOnce(&mut BlockV1)) -> ActionPayload {
     let mut block = block();
     change(&mut block);
     ActionPayload::BlockChange(Box::new(BlockPayload::Ratify(block)))

@@ -21,6 +21,7 @@ mod codec;
 mod deciders;
 mod declines;
 mod empty;
+mod evidence;
 mod expiry;
 mod explore;
 mod faults;

@@ -215,7 +215,7 @@ fn mission_bug_noticed_by(bug: Bug) -> fn() {
     }
 }
 
-/// The same for the bugs in runs and blocks. A bug without a test of its own gets a test that passes.
+/// The same for the bugs in runs and blocks.
 fn run_bug_noticed_by(bug: Bug) -> fn() {
     use missions::{delegation, panels, runs, stopped_runs};
     match bug {
@@ -241,6 +241,94 @@ fn run_bug_noticed_by(bug: Bug) -> fn() {
         Bug::StaleBlockLands => blocks::a_changed_block_makes_open_candidates_stale,
         Bug::StaleReceiptIsFresh => blocks::a_receipt_is_fresh_until_its_files_or_versions_change,
         Bug::AmendmentChangesBlocks => blocks::only_persons_change_blocks_and_each_must_be_valid,
+        other => autonomy_bug_noticed_by(other),
+    }
+}
+
+/// The same for the bugs in the evidence for grants and modes.
+fn autonomy_bug_noticed_by(bug: Bug) -> fn() {
+    use super::evidence::{cases, grants, measurements, modes, rule};
+    match bug {
+        Bug::AmendmentChangesEvidence => {
+            rule::only_persons_change_the_rule_and_the_keys_that_it_lists
+        }
+        Bug::PromotedUnmeasured | Bug::AnyCountsPass => {
+            grants::m1_i11_a_promotion_needs_a_measurement_that_meets_the_spec_and_a_way_back
+        }
+        Bug::RestoredUnmeasured => {
+            grants::m1_i11_a3_is_renewed_and_restored_only_with_a_current_measurement
+        }
+        Bug::DelegatesUnmeasured => grants::a_grant_with_delegates_does_not_rise,
+        Bug::AnyCohortCounts => grants::m1_l7_the_cases_of_another_agent_prove_nothing,
+        Bug::CanarySkipped => grants::persons_decide_after_the_canary_until_its_actions_have_stood,
+        Bug::RetriesBelowA2 => {
+            grants::in_an_autonomous_mode_a_worker_below_a2_needs_a_founder_for_its_next_attempt
+        }
+        Bug::ModeUnmeasured | Bug::ModeUndelayed => {
+            modes::m1_i18_a_higher_mode_needs_its_measurement_its_delay_and_its_activation
+        }
+        Bug::LoweringWaits => modes::a_lowering_overtakes_a_committed_rise,
+        Bug::ReviewerUncalibrated => {
+            modes::full_autonomy_and_its_releases_need_a_calibrated_reviewer
+        }
+        Bug::AnyRangeMeasured => measurements::a_measurement_answers_the_last_request,
+        Bug::AnybodyMeasures => measurements::two_listed_runners_of_two_other_persons_measure,
+        Bug::OneRunnerSuffices => {
+            measurements::a_chosen_range_fails_at_the_second_runner_and_in_an_audit
+        }
+        Bug::MeasurementNeverEnds => {
+            measurements::a_measurement_ends_on_time_even_if_a_new_request_is_open
+        }
+        Bug::LateErrorHidden | Bug::EvidenceCheckedOnce => {
+            measurements::an_error_after_the_measurement_stops_each_later_step
+        }
+        Bug::StoppedSignerCounts => {
+            measurements::a_stop_a_new_key_or_a_revocation_of_a_runner_voids_its_measurements
+        }
+        Bug::SpecFollowsCases => cases::cases_begin_after_the_ratification_of_their_spec,
+        Bug::DemotionKeepsCases => cases::a_demotion_ends_the_cases_of_its_agent_only,
+        Bug::CommitCountsTwice => cases::a_commit_counts_once_and_keeps_its_error,
+        Bug::WindowIgnored => {
+            cases::a_landing_counts_after_its_reversal_window_and_an_error_at_once
+        }
+        Bug::AnybodyMarks => cases::a_person_marks_a_decided_action_with_a_reason_even_under_a_red,
+        other => release_bug_noticed_by(other),
+    }
+}
+
+/// The same for the bugs in reviews and releases. A bug without a test of its own gets a test that passes.
+fn release_bug_noticed_by(bug: Bug) -> fn() {
+    use super::evidence::{releases, reviewers};
+    match bug {
+        Bug::VerdictSealedLate => reviewers::a_listed_reviewer_seals_once_before_any_person_answers,
+        Bug::VerdictShownEarly => reviewers::a_verdict_that_persons_could_read_is_no_case,
+        Bug::AnyVerdictOpens => {
+            reviewers::the_sealed_verdict_opens_after_the_decision_even_under_a_red
+        }
+        Bug::UnopenedSealFlatters => {
+            reviewers::a_verdict_that_stays_sealed_counts_only_against_its_reviewer
+        }
+        Bug::ReleaseWithoutManifest => {
+            releases::m1_i10_only_the_mission_of_a_release_changes_its_channels
+        }
+        Bug::ReleasePicksItsGates => releases::a_release_has_the_terms_of_the_rule_in_force,
+        Bug::OtherCandidateCounts => {
+            releases::m1_i10_the_results_of_the_previous_candidate_do_not_count
+        }
+        Bug::OtherBytesTested | Bug::OtherBytesPromoted => {
+            releases::m1_i10_an_artifact_with_one_changed_byte_neither_passes_nor_is_promoted
+        }
+        Bug::AnybodyAttests => {
+            releases::only_listed_and_independent_parties_report_the_listed_commands
+        }
+        Bug::ReleaseUngated => releases::a_failed_gate_is_final_even_after_a_stop_of_its_runner,
+        Bug::SilenceApproves => {
+            releases::a_reviewer_that_never_answers_approves_nothing_and_a_founder_is_called
+        }
+        Bug::StableBeforeCanary => releases::stable_waits_for_the_effect_in_canary,
+        Bug::FinalGateClaimedEarly => {
+            releases::m1_i19_the_final_gate_needs_every_gate_and_both_ratified_promotions
+        }
         _ => || (),
     }
 }

@@ -101,6 +101,7 @@ fn every_kind_of_event_occurs_in_a_replayed_journal() {
         admission_history(),
         check_history(),
         drift_history(),
+        evidence_history(),
     ] {
         assert_replays(&world);
         replayed.extend(world.leaves.iter().map(|leaf| kind_of(leaf)));

@@ -23,11 +23,13 @@ use redlatch_types::records::*;
 use redlatch_types::*;
 
 mod checks;
+mod evidence;
 mod histories;
 mod missions;
 mod organism;
 mod persons;
 mod recovery;
+mod releases;
 mod runs;
 mod stops;
 #[allow(
@@ -35,7 +37,8 @@ mod stops;
     reason = "not every user of this world has persons decide or changes the organism"
 )]
 pub use {
-    checks::*, histories::*, missions::*, organism::*, persons::*, recovery::*, runs::*, stops::*,
+    checks::*, evidence::*, histories::*, missions::*, organism::*, persons::*, recovery::*,
+    releases::*, runs::*, stops::*,
 };
 
 pub const START: u64 = 1_800_000_000_000;

@@ -56,11 +56,13 @@ pub fn run_result(commit: u8) -> RunActV1 {
     RunActV1::Deliver(Bytes(vec![commit; 20]), DebriefV1::default())
 }
 
-fn key_of(subject: &str) -> u8 {
+pub(super) fn key_of(subject: &str) -> u8 {
     let others = [
         ("agent", AGENT),
         ("other", OTHER_AGENT),
         ("runner", RUNNER),
+        ("runner2", RUNNER + 1),
+        ("governor", GOVERNOR),
         ("alice", OWNER),
     ];
     let found = CREW.iter().chain(&others).find(|it| it.0 == subject);

@@ -1,0 +1,181 @@
+//! Who changes the rule, and what holds without one.
+
+use redlatch_journal::development::genesis_at;
+
+use super::*;
+
+#[test]
+fn without_a_rule_any_file_promotes_and_persons_read_not_measured() {
+    let mut world = World::with_measurers(EVIDENCE_LEVEL);
+    world.make_change(mode_at(Mode::HumanGated, 0));
+    let swap = world.release_swap(&release_manifest(), ReleaseChannel::Stable);
+    for proposal in [
+        world.change(to_a2(&world)),
+        world.change(mode_at(Mode::PolicyAutonomous, 0)),
+        world.effect_proposal(ActionPayload::ReleasePromote(swap)),
+    ] {
+        let intent = world.freeze_as("governor", &proposal).unwrap();
+        assert_says(&world, intent, "evidence: not measured");
+    }
+    for tier in [Tier::A2, Tier::A3] {
+        world.make_change(world.promotion_to(tier));
+    }
+    assert_eq!(world.held_grant("agent").canary_optional, None);
+    assert_eq!(
+        world.attest("governor", &EvidenceActV1::Request(world.cohort("agent"))),
+        Err(Refusal::WrongState)
+    );
+}
+
+#[test]
+pub(crate) fn only_persons_change_the_rule_and_the_keys_that_it_lists() {
+    let (mut world, _) = earned();
+    let changes: [Change<ConstitutionV1>; 2] = [
+        |it| it.evidence_optional = None,
+        |it| it.evidence_optional.as_mut().unwrap().canary_actions += 1,
+    ];
+    for change in changes {
+        assert_eq!(
+            world.refused_change(world.amendment(change)),
+            Refusal::KernelFloor
+        );
+    }
+    let removal = ActionPayload::EvidenceChange(None);
+    let [runner, reviewer] = ["runner2", "reviewer"].map(|name| {
+        let rotated = ClientIdentityV1 {
+            public_key: key(200).public_key(),
+            ..identity(&mut world, name).clone()
+        };
+        ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(rotated)))
+    });
+    for change in [removal.clone(), runner, reviewer] {
+        let with_grant = ProposalV1 {
+            applicable_grant_id: Some(world.grant("agent")),
+            ..world.change(change)
+        };
+        assert_eq!(
+            world.freeze_as("agent", &with_grant),
+            Err(Refusal::WrongVariant)
+        );
+    }
+
+    let intent = world.freeze_change(removal.clone());
+    assert_says(&world, intent, "REMOVE the evidence rule");
+    world.make_change(removal);
+    assert_eq!(world.held_grant("agent").canary_optional, None);
+    world.make_change(rule_change(|_| {}));
+    assert_eq!(numbers(&world, "agent"), [0; 3]);
+}
+
+#[test]
+fn refuses_an_invalid_rule() {
+    let mut world = World::with_rule(|_| {});
+    let invalid: [Change<EvidenceRuleV1>; 12] = [
+        |it| it.runners[1] = id("runner"),
+        |it| it.agent_spec.approvals_min = 0,
+        |it| it.agent_spec.cases_min = CASES_MAX + 1,
+        |it| it.reviewer_spec.high_risk_min = 4,
+        |it| it.agent_spec.error_ppm_max = 0,
+        |it| it.agent_spec.error_ppm_max = MILLION,
+        |it| it.agent_spec.valid_seconds = EVIDENCE_SECONDS_MAX + 1,
+        |it| it.mode_delay_seconds = SMALL_SPEC.valid_seconds,
+        |it| it.canary_actions = 0,
+        |it| it.mode_release_optional = Some(id("unknown")),
+        |it| it.releases.push(release_manifest().terms),
+        |it| it.releases[0].reviewers.clear(),
+    ];
+    for (n, change) in invalid.into_iter().enumerate() {
+        assert_eq!(
+            world.refused_change(rule_change(change)),
+            Refusal::KernelFloor,
+            "{n}"
+        );
+    }
+    let strangers: [Change<EvidenceRuleV1>; 3] = [
+        |it| it.runners[0] = id("agent"),
+        |it| it.reviewers[0] = id("unknown"),
+        |it| it.releases[0].reviewers[0] = id("runner"),
+    ];
+    for change in strangers {
+        assert_eq!(
+            world.refused_change(rule_change(change)),
+            Refusal::Unauthorized
+        );
+    }
+    assert_eq!(
+        world.refused_change(rule_change(|_| {})),
+        Refusal::WrongState
+    );
+}
+
+#[test]
+fn below_its_level_evidence_leaves_no_leaf_and_an_upgrade_keeps_open_intents() {
+    let mut world = World::with_measurers(EVIDENCE_LEVEL - 1);
+    for change in [
+        rule_change(|_| {}),
+        ActionPayload::EvidenceChange(None),
+        world.amendment(|it| it.evidence_optional = Some(Box::new(small_rule()))),
+    ] {
+        let command = world.freeze_command(GOVERNOR, "governor", &world.change(change));
+        assert_leaves_no_leaf(&mut world, command);
+    }
+    let release = MissionActV1::New(Box::new(release_manifest().brief(id("agent"), None)));
+    for command in [
+        world.act_command(AGENT, "agent", WORK, release),
+        world.evidence_command("governor", &EvidenceActV1::Request(world.cohort("agent"))),
+    ] {
+        assert_leaves_no_leaf(&mut world, command);
+    }
+
+    let intent = propose(&mut world, to_a2).unwrap();
+    assert_eq!(world.intent(intent).measured_optional, None);
+    world.raise_level(EVIDENCE_LEVEL);
+    let (promotion, _) = world.commit_approved(intent);
+    world.ok(RawCommand::Activate(promotion));
+    world.make_change(rule_change(|_| {}));
+    assert_eq!(
+        missing(&mut world, |it| it.promotion_to(Tier::A3)),
+        no_measurement()
+    );
+    assert_replays(&world);
+}
+
+#[test]
+fn a_production_genesis_can_have_a_valid_rule_from_its_level_on() {
+    for (level, canary_actions, is_accepted) in [
+        (EVIDENCE_LEVEL, 1, true),
+        (EVIDENCE_LEVEL, 0, false),
+        (EVIDENCE_LEVEL - 1, 1, false),
+    ] {
+        let mut genesis = genesis_at(parties(), level);
+        genesis.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1 {
+            canary_actions,
+            ..EvidenceRuleV1::new(Vec::new())
+        }));
+        let mut world = World::before_genesis();
+        assert_eq!(
+            world
+                .apply(seal_genesis(&production(genesis)))
+                .reply
+                .is_ok(),
+            is_accepted
+        );
+        if is_accepted {
+            assert_eq!(standing(&world, "agent").missing, [Shortfall::Cases(60)]);
+        }
+    }
+}
+
+#[test]
+fn a_new_rule_keeps_the_grants_and_voids_a_promotion_without_evidence() {
+    let mut world = World::with_runner(EVIDENCE_LEVEL);
+    let promotion = world.commit_change(world.promotion_to(Tier::A4));
+    world.make_change(rule_change(|it| *it = EvidenceRuleV1::new(Vec::new())));
+    assert_eq!(
+        world.refused(RawCommand::Activate(promotion)),
+        Refusal::EpochFenced
+    );
+    world.land(MAIN, NO_COMMIT, 1);
+    assert_eq!(standing(&world, "agent").missing, [Shortfall::Cases(60)]);
+    assert_eq!(demotions(&world), []);
+}
