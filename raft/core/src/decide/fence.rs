@@ -73,15 +73,19 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Whether the scopes name a runner whose result a landing can rest on. Only a latch needs this
-    /// rule: its stop voids the intent, and a later intent cannot use that runner's results.
+    /// Whether the scopes name a party whose result a landing or release can rest on. Only a latch needs
+    /// this rule: its stop voids the intent, and a later intent cannot use that party's results.
     fn has_runner_among(&self, governance: &Governance, scopes: &[RedScope]) -> bool {
+        let is_named = |it: &SubjectId| scopes.contains(&RedScope::Subject(it.clone()));
+        if let Some(manifest) = self.intent().and_then(|it| it.promoted_manifest()) {
+            let terms = &manifest.terms;
+            return terms.runners.iter().chain(&terms.reviewers).any(is_named);
+        }
         let Some(land) = self.intent().and_then(|it| it.payload.land()) else {
             return false;
         };
         let checks = governance.constitution.possible_checks_of(&land.resource);
-        let mut runners = checks.flat_map(|it| &it.runners);
-        runners.any(|it| scopes.contains(&RedScope::Subject(it.clone())))
+        checks.flat_map(|it| &it.runners).any(is_named)
     }
 
     fn stopped_by(&self, scopes: &[RedScope]) -> bool {

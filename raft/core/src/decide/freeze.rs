@@ -75,8 +75,8 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     Ok((vec![event], Accepted::Frozen(digest)))
 }
 
-/// Says who decides. Persons decide a call, or a landing for which the proposer asks them, only where no grant reaches
-/// it. So no proposer picks its judge.
+/// Says who decides. Persons decide a call, a release in FULL_AUTONOMY, or a landing for which the proposer asks them,
+/// only where no grant reaches it. So no proposer picks its judge.
 fn with_authority(
     state: &Authority,
     governance: &Governance,
@@ -86,6 +86,9 @@ fn with_authority(
 ) -> Result<Classification, Refusal> {
     let (payload, now) = (&proposal.payload, state.clock.state_time);
     let is_reserved = governance.constitution.reserves(payload);
+    let is_autonomous_release = matches!(payload, ActionPayload::ReleasePromote(_))
+        && classified.variant != AuthorityVariant::Human
+        && state.open_candidate().is_some();
     let for_persons = Classification {
         variant: AuthorityVariant::Human,
         ..classified
@@ -104,7 +107,7 @@ fn with_authority(
     };
     match (proposal.asks_persons_optional, proposal.applicable_grant_id) {
         (None, None) if is_reserved => Ok(for_persons),
-        (None, None) if payload.call().is_some() => unless_reached(),
+        (None, None) if payload.call().is_some() || is_autonomous_release => unless_reached(),
         (None, None) => Ok(classified.without_grant(payload.class())),
         (None, Some(_))
             if !is_reserved

@@ -12,6 +12,7 @@
 
 use redlatch_types::event::Event;
 use redlatch_types::in_force::NotApplied;
+use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::records::{JournalHeadV1, KeyPayload, RecoveryV1, RootActV1, SubjectPayload};
 use redlatch_types::{GroundNumber, Refusal, Signed};
 
@@ -55,7 +56,10 @@ pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootAct
         Refusal::WrongState,
         Bug::NumbersRepeated,
     )?;
+    // Lost leaves may have raised the level and listed builds.
+    let knows_builds = before.feature_level >= EVIDENCE_LEVEL || lost > 0;
     let is_sound = (lost > 0 || recovery.last_seen == kept)
+        && (knows_builds || record.roster.builds.is_empty())
         && record.added_builds.is_empty()
         && record.added_policies.is_empty()
         && keeps_outbox(state, before, record, recovery)

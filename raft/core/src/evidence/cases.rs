@@ -311,9 +311,10 @@ impl Cases {
 
     /// The counts for each part of a cohort, at state time `now`.
     pub fn counts(&self, cohort: &CohortV1, spec: &MetricSpecV1, now: u64) -> Vec<CaseCountsV1> {
+        let first_leaf = self.first_leaf(cohort);
         cohort
             .parts()
-            .map(|part| count(self.distinct(cohort, part), cohort, spec, now))
+            .map(|part| count(self.distinct(cohort, part), first_leaf, cohort, spec, now))
             .collect()
     }
 
@@ -328,7 +329,12 @@ impl Cases {
             CaseRole::Agent => it.agent == cohort.subject_id,
             CaseRole::Reviewer => it.verdicts.contains_key(&cohort.subject_id),
         };
-        let is_error = |it: &Action| it.error.is_some() && it.position >= first_leaf;
+        // A new spec leaves the tiers as they are. So an action from before it can still become a recent error.
+        let oldest = match cohort.role {
+            CaseRole::Agent => self.demoted.get(&cohort.subject_id).copied().unwrap_or(0),
+            CaseRole::Reviewer => first_leaf,
+        };
+        let is_error = |it: &Action| it.error >= Some(first_leaf) && it.position >= oldest;
         let mut distinct: BTreeMap<Digest, &Action> = BTreeMap::new();
         for it in &self.actions {
             let is_covered = it.class == class
@@ -343,7 +349,7 @@ impl Cases {
         }
         distinct
             .into_values()
-            .filter(|it| it.position >= first_leaf)
+            .filter(|it| it.position >= first_leaf || is_error(it))
             .collect()
     }
 
@@ -424,6 +430,7 @@ impl Cases {
 
 fn count(
     mut actions: Vec<&Action>,
+    first_leaf: u64,
     cohort: &CohortV1,
     spec: &MetricSpecV1,
     now: u64,
@@ -449,7 +456,7 @@ fn count(
             None => (is_error && !Bug::UnopenedSealFlatters.planted()).then_some(true),
         };
         match is_approval.filter(|_| is_error || has_stood) {
-            _ if !it.is_by_persons => {}
+            _ if !it.is_by_persons || it.position < first_leaf => {}
             None => counts.pending += 1,
             Some(is_approval) => {
                 counts.cases += 1;

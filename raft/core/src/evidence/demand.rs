@@ -414,6 +414,10 @@ pub(crate) fn check_proposal(
             Refusal::NotDue,
             Bug::ModeUndelayed,
         )?;
+        ensure(
+            payload.activates_at() < proposal.expires_at,
+            Refusal::Expired,
+        )?;
     }
     Ok(measured.map(Box::new))
 }
