@@ -1,4 +1,4 @@
-//! Founds a production organism as docs/operate/founding.md says: nine hosts with a network and files of
+//! Founds a production organism as docs/operate/founding.md says: eleven hosts with a network and files of
 //! their own, the machines of six people and programs, and a machine without a network for the root.
 //!
 //! Everything is typed as on the page, and the page is compared with it at the end. Then the organism lives through its
@@ -40,6 +40,8 @@ const PEOPLE: [(&str, &str); 5] = [
     ("agent", "robin"),
     ("runner", "ci"),
 ];
+/// The hosts of the runner services that measure.
+const RUNNERS: [&str; 2] = ["r1", "r2"];
 /// The machine on which the root signs. It has no network.
 const VAULT: &str = "vault";
 /// The git server.
@@ -69,12 +71,14 @@ impl Story {
         let names = HOSTS
             .iter()
             .map(|(_, name, _)| *name)
+            .chain(RUNNERS)
             .chain(second_month::HOSTS);
         let network = Network::of(&names.collect::<Vec<_>>());
         let hosts = HOSTS.map(|(_, name, _)| (name, Link::Host));
         let people = PEOPLE.map(|(_, name)| (name, Link::People));
         let others = [(GIT, Link::People), (VAULT, Link::None)];
-        let all = hosts.into_iter().chain(people).chain(others);
+        let runners = RUNNERS.map(|name| (name, Link::Host));
+        let all = hosts.into_iter().chain(runners).chain(people).chain(others);
         let machines = all.map(|(name, link)| (name, network.machine(name, link)));
         Story {
             running: BTreeMap::new(),
@@ -132,6 +136,10 @@ impl Story {
             self.types(name, &format!("redlatch enrol {role} {name} {place}"));
             let file = format!("{name}.enrol");
             self.send(&self.machines[name].settings().join(&file), "olga", &file);
+        }
+        for name in RUNNERS {
+            let file = self.machines[name].settings().join(format!("{name}.enrol"));
+            self.enrol_newcomer(name, &format!("redlatch enrol runner {name}"), &file);
         }
         self.types(GIT, &format!("redlatch enrol gate git --folder {GATE}"));
         let gate = self.machines[GIT].settings().join("gate-demo/git.enrol");
@@ -211,6 +219,12 @@ impl Story {
             let install = format!("redlatch install acme.bundle{repository}");
             self.answers(name, &install, fingerprint);
         }
+        for name in RUNNERS {
+            let install = format!(
+                "redlatch install acme.bundle --repository demo=ssh://git.example.com{BARE}"
+            );
+            self.answers(name, &install, fingerprint);
+        }
         let install = format!("redlatch install acme.bundle --folder {GATE} --data {GATE_STATE}");
         self.answers(GIT, &install, fingerprint);
         for (_, name) in PEOPLE {
@@ -284,32 +298,27 @@ impl Story {
         self.remember("robin", LAND, &landing.output());
     }
 
+    /// Sets the default rule, and then one that a single landing meets at once.
+    fn set_evidence_rule(&mut self, page: &Page<'_>) {
+        for name in RUNNERS {
+            self.start_host("runner", name);
+        }
+        self.decide(page, "redlatch propose evidence");
+        let missing = &self.ask("autonomy robin")["standings"][0]["missing"];
+        assert_eq!(*missing, json!(["60 more cases without an error"]));
+        let at_once = "--reversal-window 0 --canary-wait 0 --mode-delay 0";
+        self.decide(
+            page,
+            &format!("redlatch propose evidence --cases 1 --error-bound 96 {at_once}"),
+        );
+    }
+
+    /// Olga types the commands that `redlatch autonomy` names: three tiers, and the mode.
     fn grant_autonomy(&self, page: &Page<'_>) {
-        self.machines["olga"]
-            .done("echo '100 drills' > drills.txt && echo 'back to persons' > back.txt");
-        let files = "--rollback-plan back.txt";
-        let mode = format!("redlatch propose mode POLICY_AUTONOMOUS --evidence drills.txt {files}");
-        self.types("olga", &mode);
-        self.anna_approves(page);
-        eventually("the mode is in force", STEP_TIMEOUT, || {
-            (self.ask("status")["mode"] == "POLICY_AUTONOMOUS").then_some(())
-        });
-        let promote = "redlatch propose grant promote";
-        let first = "--subject robin --action land --risk low --resource demo:refs/heads/";
-        let mut what = first.to_owned();
-        for tier in ["A1", "A2", "A3"] {
-            self.types(
-                "olga",
-                &format!("{promote} {what} --dataset drills.txt {files}"),
-            );
-            self.anna_approves(page);
-            let grant = eventually(&format!("tier {tier}"), STEP_TIMEOUT, || {
-                let governance = self.ask("governance");
-                let mut grants = governance["grants"].as_array()?.iter();
-                let grant = grants.find(|it| it["subject"] == "robin" && it["tier"] == tier)?;
-                Some(grant["grant"].as_str()?.to_owned())
-            });
-            what = format!("--replaces {grant}");
+        for _ in 0..4 {
+            let shown = self.types("olga", "redlatch autonomy");
+            let next = shown.lines().find_map(|it| it.strip_prefix("  next"));
+            self.decide(page, next.expect(&shown).trim());
         }
     }
 
@@ -464,7 +473,7 @@ fn private_keys(folder: &Path) -> BTreeSet<String> {
 fn assert_no_key_travelled(folder: &Path) {
     let keys = private_keys(folder);
     // Three of each node and verifier, one of all others, a TLS key of each, and two of the root.
-    assert_eq!(keys.len(), 7 * 3 + 8 + 15 + 2);
+    assert_eq!(keys.len(), 7 * 3 + 10 + 17 + 2);
     let mut grep = command(Path::new("grep"));
     grep.current_dir(folder).args(["-raoF"]);
     for key in &keys {
@@ -507,6 +516,7 @@ fn founds_an_organism_on_hosts_of_their_own_and_lives_through_its_second_month()
     page.open(&url);
     let laptop = page.add_authenticator(false);
     page.add_credential(&laptop, &passkey);
+    story.set_evidence_rule(&page);
     story.land_with_approval(&page);
     story.grant_autonomy(&page);
     let intent = story.land_alone();

@@ -19,8 +19,12 @@ fn wait_for_list(clone: &Checkout, expected: &str) {
 pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout) {
     change(
         clone,
-        "ratify pay --path pay.* --check rules=sh<pay.rules",
+        "ratify pay --path pay.* --check rules=sh<pay.rules --risk high",
         "0 of 1 required receipts are fresh",
+    );
+    assert_eq!(
+        clone.json("agent", "block list")["blocks"][0]["risk"],
+        "high"
     );
     // The block's check would fail here, because its file is missing.
     clone.commit("elsewhere", "1\n");

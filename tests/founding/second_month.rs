@@ -7,7 +7,6 @@ use super::*;
 
 /// The hosts that join.
 pub(super) const HOSTS: [&str; 5] = ["n4", "v5", "build", "coder", "critic"];
-const FILES: &str = "--dataset drills.txt --rollback-plan back.txt";
 const WEB: &str = "/srv/git/web.git";
 const WEB_GATE: &str = "/etc/redlatch/gate-web";
 const EFFECTOR: &str = "/etc/redlatch/effector";
@@ -27,7 +26,7 @@ impl Story {
         for (name, link) in HOSTS.map(|it| (it, Link::Host)).into_iter().chain(people) {
             self.machines.insert(name, self.network.machine(name, link));
         }
-        self.decide(page, &format!("redlatch propose grant restore {FILES}"));
+        self.decide(page, "redlatch propose grant restore");
         // The load has machines of its own, because the story changes those of the others.
         let [robin, ci] = ["robin", "ci"].map(|it| self.machines.remove(it).expect("a machine"));
         let is_over = AtomicBool::new(false);
@@ -41,9 +40,7 @@ impl Story {
             });
             self.decide(
                 page,
-                &format!(
-                    "redlatch propose grant renew robin --budget 2000 --daily-budget 500 {FILES}"
-                ),
+                "redlatch propose grant renew robin --budget 2000 --daily-budget 500",
             );
             self.add_agent(page, &ci);
             self.add_person(page);
@@ -65,7 +62,7 @@ impl Story {
 
     /// Olga proposes a change, and Anna approves it. Returns when it is in force.
     #[track_caller]
-    fn decide(&self, page: &Page<'_>, command: &str) {
+    pub(super) fn decide(&self, page: &Page<'_>, command: &str) {
         self.types("olga", command);
         self.anna_approves(page);
         let intent = self.approved.borrow().last().cloned().expect("approved");
@@ -209,7 +206,7 @@ impl Story {
         assert!(shown.contains("refs/heads/main of web"), "{shown}");
     }
 
-    fn start_host(&mut self, role: &str, name: &'static str) {
+    pub(super) fn start_host(&mut self, role: &str, name: &'static str) {
         let line = format!("redlatch-{role} --config /etc/redlatch/{role}.toml");
         self.running
             .insert(name, self.machines[name].start(&line, "service.log"));
@@ -299,7 +296,7 @@ impl Story {
         self.start_host("runner", "build");
         self.decide(
             page,
-            r#"redlatch propose check test --repository demo --command "make test""#,
+            r#"redlatch propose check test --repository demo --runner build --command "make test""#,
         );
         land_checked(robin, "checked");
         self.machines["build"].done("redlatch doctor");
@@ -482,7 +479,7 @@ impl Story {
         page.wait_for_text("#live", "the holder of the root key");
         page.wait_for_text("#ended", "the first drill");
         self.decide(page, "redlatch propose reset --cause recovered");
-        self.decide(page, &format!("redlatch propose grant restore {FILES}"));
+        self.decide(page, "redlatch propose grant restore");
         self.await_quorum_key();
         self.machines["cleo"].done("redlatch governance");
         self.machines["sam"]

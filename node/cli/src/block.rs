@@ -6,6 +6,7 @@ use redlatch_client::propose::{Block, CHECK_SECONDS, Change, Check};
 use redlatch_terminal::proposal::Proposal;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::Name;
+use redlatch_types::records::RiskClass;
 
 /// Named parts of a repository.
 #[derive(Subcommand)]
@@ -53,6 +54,9 @@ pub(crate) struct Ratify {
     /// A file or folder that defines the checks; may be repeated. Default: as for `propose check`.
     #[arg(long, value_name = "PATTERN")]
     defined_by: Vec<String>,
+    /// With `high`, a landing that touches the block is a case of high risk. Nothing else changes. Default: as before.
+    #[arg(long)]
+    risk: Option<RiskClass>,
 }
 
 fn named_command(text: &str) -> Result<(Name, String), String> {
@@ -92,6 +96,7 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
                 name: it.block.name,
                 branch,
                 paths: it.paths,
+                risk: it.risk,
             };
             (it.block.proposal, Change::RatifyBlock(block))
         }
@@ -110,6 +115,7 @@ fn table(answer: &Blocks) -> String {
             it.name.clone(),
             it.branch.trim_start_matches("refs/heads/").to_owned(),
             it.paths.join(" "),
+            it.risk.clone().unwrap_or_else(|| "-".to_owned()),
             it.boundary_version.to_string(),
             it.contract_version.to_string(),
             it.summary.clone(),
@@ -122,6 +128,7 @@ fn table(answer: &Blocks) -> String {
             "BLOCK",
             "BRANCH",
             "PATHS",
+            "RISK",
             "BOUNDARY",
             "CONTRACT",
             "RECEIPTS",

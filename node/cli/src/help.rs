@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Work",
         &[
-            "land", "check", "block", "mission", "gate", "intent", "propose", "effect",
+            "land", "check", "block", "mission", "release", "gate", "intent", "propose", "effect",
         ],
     ),
     ("Connect an agent", &["attach", "mcp", "serve", "hook"]),
@@ -25,6 +25,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "journal",
             "receipt",
             "governance",
+            "autonomy",
             "constitution",
             "trust-policy",
         ],

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use redlatch_client::answer::Leaf;
+use redlatch_client::answer::{Leaf, VerifiedJournal};
 use redlatch_client::describe;
 use redlatch_client::journal::Leaves;
 use redlatch_client::snapshot::{Source, replay};
@@ -28,7 +28,7 @@ pub(crate) enum JournalCommand {
         /// The folder. It is created if it does not exist.
         folder: PathBuf,
     },
-    /// Check every leaf of an export or a backup from its files alone. Exit code 1 names the first bad leaf.
+    /// Check every leaf and measurement of an export or a backup from its files alone. Exit code 1 names the first bad leaf.
     Verify {
         /// The folder of the export.
         folder: PathBuf,
@@ -54,7 +54,9 @@ pub(crate) async fn run(command: &JournalCommand, common: &Common) -> Done {
             }
         }
         JournalCommand::Export { folder } => snapshot::save(folder, Source::LastHead, common).await,
-        JournalCommand::Verify { folder } => snapshot::verify(folder, common),
+        JournalCommand::Verify { folder } => {
+            snapshot::verify(folder, VerifiedJournal::audit_failure, common)
+        }
         JournalCommand::Replay { folder, to } => {
             common.print(&replay(folder, *to, &output::reporter())?, |answer| {
                 output::lines(&[

@@ -13,6 +13,7 @@
 mod admin;
 mod advice;
 mod approve;
+mod autonomy;
 mod block;
 mod check;
 #[cfg(test)]
@@ -29,6 +30,7 @@ mod mission;
 mod propose;
 mod receipt;
 mod red;
+mod release;
 mod snapshot;
 mod status;
 mod trust_policy;
@@ -128,6 +130,8 @@ enum Command {
     },
     /// Show the current mode, subjects, grants, persons' keys and everything that is frozen.
     Governance,
+    /// Show the cases and errors of agents and reviewers, and what each lacks; mark a landing as wrong.
+    Autonomy(autonomy::AutonomyArguments),
     /// Print the current constitution, in the format that `propose constitution` reads.
     Constitution,
     /// Check how far an upgrade is.
@@ -180,6 +184,11 @@ enum Command {
     Mission {
         #[command(subcommand)]
         command: mission::MissionCommand,
+    },
+    /// Build, test, review and promote a release; verify one offline.
+    Release {
+        #[command(subcommand)]
+        command: release::ReleaseCommand,
     },
     /// Protect a git repository with a gate; run a check on a commit and sign the result.
     #[cfg(feature = "host")]
@@ -329,8 +338,7 @@ fn main() -> ExitCode {
     }
 }
 
-async fn run(arguments: Arguments) -> Done {
-    let Arguments { common, command } = arguments;
+async fn run(Arguments { common, command }: Arguments) -> Done {
     match command {
         Command::Init(arguments) => admin::found::init(&arguments, &common),
         Command::Enrol(arguments) => admin::found::enrol(&arguments, &common),
@@ -361,6 +369,8 @@ async fn run(arguments: Arguments) -> Done {
             approve::create_authenticator(&arguments, common.output)
         }
         Command::Key { command } => key::run(command, &common).await,
+        Command::Autonomy(arguments) => autonomy::run(arguments, &common).await,
+        Command::Release { command } => release::run(command, &common).await,
         Command::Governance => governance::run(&common).await,
         Command::Constitution => governance::constitution(&common).await,
         Command::Upgrade { command } => governance::upgrade(command, &common).await,

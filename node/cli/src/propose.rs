@@ -1,5 +1,7 @@
 //! `redlatch propose`.
 
+mod evidence;
+
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
@@ -44,6 +46,8 @@ enum Kind {
         /// The edited constitution.
         file: PathBuf,
     },
+    /// Set the evidence that promotions, modes and releases need. What you do not name stays as it is.
+    Evidence(Box<evidence::EvidenceChange>),
     /// Require a check of every landing, or change or remove one.
     Check(NamedCheck),
     /// Decide which refs of a repository are protected. All others can be pushed, rewritten and deleted freely.
@@ -60,6 +64,8 @@ enum Kind {
     },
     /// Accept the present head of a ref that has moved without its gate. Run it in a clone.
     Adopt(Adopt),
+    /// List the builds that nodes and verifiers should run. Any other build raises an alarm.
+    Builds(Builds),
     /// Reopen what a stop or an act of the root has frozen.
     Reset {
         /// What went wrong, and how it was repaired.
@@ -94,12 +100,12 @@ enum Kind {
 struct ModeChange {
     /// The mode to activate.
     mode: Mode,
-    /// File that proves that the mode was tested; may be repeated.
-    #[arg(long = "evidence", value_name = "FILE", required = true)]
+    /// File that proves that the mode was tested; may be repeated. No file is needed for a lower mode, or under an evidence rule.
+    #[arg(long = "evidence", value_name = "FILE")]
     evidence: Vec<PathBuf>,
     /// File that describes how to return to the previous mode.
     #[arg(long, value_name = "FILE")]
-    rollback_plan: PathBuf,
+    rollback_plan: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
@@ -151,13 +157,13 @@ struct Promotion {
     /// Subject that gets the grant. Not needed with --replaces.
     #[arg(long, required_unless_present = "replaces")]
     subject: Option<SubjectId>,
-    /// Id of an existing grant to raise by one tier. Everything else in it stays the same.
+    /// An existing grant to raise by one tier: its id, or its subject if that has only one. Everything else in it stays.
     #[arg(
         long,
         value_name = "GRANT",
         conflicts_with_all = ["subject", "role", "actions", "risks", "resources", "mode", "tier", "budget"]
     )]
-    replaces: Option<GrantId>,
+    replaces: Option<String>,
     /// Role of the subject, for information only.
     #[arg(long, default_value = "developer")]
     role: Name,
@@ -191,12 +197,12 @@ struct Promotion {
 
 #[derive(Args)]
 struct Justification {
-    /// File with the data that justifies the change.
+    /// File with the data that justifies the change. No file is needed under an evidence rule.
     #[arg(long, value_name = "FILE")]
-    dataset: PathBuf,
+    dataset: Option<PathBuf>,
     /// File that describes how to take the change back.
     #[arg(long, value_name = "FILE")]
-    rollback_plan: PathBuf,
+    rollback_plan: Option<PathBuf>,
 }
 
 impl From<Justification> for grants::Justification {
@@ -285,34 +291,11 @@ impl Propose {
                 evidence: it.evidence,
                 rollback_plan: it.rollback_plan,
             },
-            Kind::Grant(GrantChange::Promote(it)) => Change::PromoteGrant(Box::new((*it).into())),
-            Kind::Grant(GrantChange::Demote { grant, tier }) => Change::DemoteGrant(grant, tier),
-            Kind::Grant(GrantChange::Renew {
-                grant,
-                budget,
-                daily_budget,
-                life,
-                justification,
-            }) => Change::RenewGrant(grants::Renewal {
-                grant,
-                budget,
-                daily_budget,
-                life,
-                justification: justification.into(),
-            }),
-            Kind::Grant(GrantChange::Restore {
-                grants,
-                tier,
-                justification,
-            }) => Change::RestoreGrants(grants::Restoration {
-                grants,
-                tier,
-                justification: justification.into(),
-            }),
+            Kind::Grant(it) => it.into(),
+            Kind::Evidence(it) => (*it).into(),
             Kind::Subject(SubjectChange::Scopes { subject, scopes }) => {
                 Change::ScopeSubject(subject, scopes)
             }
-            Kind::Grant(GrantChange::Revoke { grant }) => Change::RevokeGrant(grant),
             Kind::Subject(SubjectChange::Enrol(it)) => Change::EnrolSubject(it.into()),
             Kind::Subject(SubjectChange::Rotate(it)) => Change::RotateSubject(it.into()),
             Kind::Subject(SubjectChange::Revoke { subject }) => Change::RevokeSubject(subject),
@@ -329,6 +312,7 @@ impl Propose {
                 refs,
                 submodules,
             }),
+            Kind::Builds(it) => Change::Builds(it.into()),
             Kind::Adopt(it) => Change::Adopt(it.into()),
             Kind::Constitution { file } => Change::Constitution(file),
             Kind::Reset { cause, grounds } => Change::Reset { cause, grounds },
@@ -349,6 +333,38 @@ impl Propose {
     }
 }
 
+impl From<GrantChange> for Change {
+    fn from(change: GrantChange) -> Change {
+        match change {
+            GrantChange::Promote(it) => Change::PromoteGrant(Box::new((*it).into())),
+            GrantChange::Demote { grant, tier } => Change::DemoteGrant(grant, tier),
+            GrantChange::Renew {
+                grant,
+                budget,
+                daily_budget,
+                life,
+                justification,
+            } => Change::RenewGrant(grants::Renewal {
+                grant,
+                budget,
+                daily_budget,
+                life,
+                justification: justification.into(),
+            }),
+            GrantChange::Restore {
+                grants,
+                tier,
+                justification,
+            } => Change::RestoreGrants(grants::Restoration {
+                grants,
+                tier,
+                justification: justification.into(),
+            }),
+            GrantChange::Revoke { grant } => Change::RevokeGrant(grant),
+        }
+    }
+}
+
 impl From<Promotion> for propose::Promotion {
     fn from(it: Promotion) -> propose::Promotion {
         propose::Promotion {
@@ -363,8 +379,7 @@ impl From<Promotion> for propose::Promotion {
             budget: it.budget,
             daily_budget: it.daily_budget,
             life: it.life,
-            dataset: it.justification.dataset,
-            rollback_plan: it.justification.rollback_plan,
+            justification: it.justification.into(),
         }
     }
 }
@@ -377,6 +392,33 @@ impl From<Swap> for propose::Swap {
             old: it.old,
             new: it.new,
             executor: it.executor,
+        }
+    }
+}
+
+#[derive(Args)]
+struct Builds {
+    /// A build of redlatch-node to add: the executable, or its SHA-256; may be repeated. `any` removes the list.
+    #[arg(
+        long = "node",
+        value_name = "BUILD",
+        required_unless_present = "verifiers"
+    )]
+    nodes: Vec<propose::Build>,
+    /// The same for redlatch-verifier.
+    #[arg(long = "verifier", value_name = "BUILD")]
+    verifiers: Vec<propose::Build>,
+    /// Drop the earlier builds of each role that you name.
+    #[arg(long)]
+    only: bool,
+}
+
+impl From<Builds> for propose::Builds {
+    fn from(it: Builds) -> propose::Builds {
+        propose::Builds {
+            nodes: it.nodes,
+            verifiers: it.verifiers,
+            only: it.only,
         }
     }
 }

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use redlatch_client::answer::{ListedJournal, ListedJournals};
+use redlatch_client::answer::{ListedJournal, ListedJournals, VerifiedJournal};
 use redlatch_client::snapshot::{self, Save, Source};
+use redlatch_client::{Failure, Unsuccessful};
 use redlatch_terminal::{Common, Done, output};
 
 #[derive(Subcommand)]
@@ -35,7 +36,7 @@ pub(crate) async fn run(command: &SnapshotCommand, common: &Common) -> Done {
             let source = node.as_deref().map_or(Source::Checkpoint, Source::Node);
             save(folder, source, common).await
         }
-        SnapshotCommand::Verify { folder } => verify(folder, common),
+        SnapshotCommand::Verify { folder } => verify(folder, |_| None, common),
         SnapshotCommand::List { folder } => common.print(&snapshot::list(folder)?, list_text),
     }
 }
@@ -56,10 +57,15 @@ pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> 
     })
 }
 
-pub(crate) fn verify(folder: &Path, common: &Common) -> Done {
+/// Checks a saved journal. `judge` can fail one whose leaves are good.
+pub(crate) fn verify(
+    folder: &Path,
+    judge: fn(&VerifiedJournal) -> Option<Failure>,
+    common: &Common,
+) -> Done {
     let (answer, head) = snapshot::verify(folder, &output::reporter())?;
-    common.print(&answer, |answer| {
-        output::lines(&[
+    common.print_result(Unsuccessful::unless(judge(&answer), answer), |answer| {
+        let mut lines = vec![
             ("journal", answer.origin.clone()),
             (
                 "leaves",
@@ -67,7 +73,15 @@ pub(crate) fn verify(folder: &Path, common: &Common) -> Done {
             ),
             ("head", head.signatures()),
             ("digest", answer.digest.clone()),
-        ])
+        ];
+        if answer.measurements.0 > 0 {
+            let wrong = answer.false_measurements.len();
+            lines.push((
+                "measurements",
+                format!("{} computed again, {wrong} false", answer.measurements),
+            ));
+        }
+        output::lines(&lines)
     })
 }
 

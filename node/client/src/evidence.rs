@@ -1,12 +1,27 @@
-//! Sends acts about evidence to the journal.
+//! Sends acts about evidence to the journal, and has the runners measure what an action needs.
 
-use redlatch_types::records::EvidenceActV1;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use redlatch_journal::evidence::Measuring;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1;
+use redlatch_types::limits::DAY_MS;
+use redlatch_types::records::{
+    ActionPayload, CohortV1, EvidenceActV1, EvidenceRuleV1, GrantPayload, Text,
+};
+use redlatch_types::{Canonical, Refusal};
 
 use crate::client::request::Request;
 use crate::failure::refused;
+use crate::in_force::{InForce, decode_all, unreadable};
 use crate::{Client, Failure};
 
 const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
+/// How many deadlines of the client the runners may take.
+const MEASURE_DEADLINES: u32 = 4;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Client {
     /// Signs an act as this client, and waits until the journal has recorded it.
@@ -19,4 +34,116 @@ impl Client {
         let submitted = self.submit_stamped(&signer, &request, COMMAND_TTL_MS, command);
         submitted.await?.accepted().map(drop).map_err(refused)
     }
+
+    /// Makes sure that the journal has the evidence for an action. It has the runners measure, unless a measurement
+    /// passes and leaves persons a day to decide. Call it only under an evidence rule, or for a release.
+    ///
+    /// # Errors
+    /// [`Failure`] that says what is missing, or that the runners disagree or do not answer.
+    pub async fn measure_for(
+        &self,
+        payload: &ActionPayload,
+        by_persons: bool,
+    ) -> Result<(), Failure> {
+        let request = v1::EvidenceRequest {
+            payload: Some(payload.to_canonical()),
+            by_persons,
+            with_candidates: false,
+        };
+        let found = self.nodes.evidence(request.clone(), self.left()).await?;
+        let is_about_cases =
+            found.refusal.is_empty() || found.refusal == Refusal::NotMeasured.code();
+        if found.cohorts.is_empty() || !is_about_cases {
+            return verdict(&found, &[], payload);
+        }
+        let now = self.signed_status().await?.record().state_time;
+        let needed_until = now.max(payload.activates_at()).saturating_add(DAY_MS);
+        let lasts = |all: &[Measuring]| {
+            all.iter()
+                .flat_map(|it| &it.agreed)
+                .all(|it| it.expires_at > needed_until)
+        };
+        if found.missing.is_empty() && lasts(&decode_all(&found.measurings).map_err(unreadable)?) {
+            return Ok(());
+        }
+        let rules = self.in_force().await?;
+        if let Some(lack) = rules
+            .evidence_rule()
+            .and_then(|it| lack_of_runners(&rules, it))
+        {
+            return Err(refused(Refusal::NotMeasured).hint(lack));
+        }
+        for cohort in decode_all::<CohortV1>(&found.cohorts).map_err(unreadable)? {
+            self.reporter()
+                .notice(format!("two runners measure {}", cohort.subject_id));
+            self.record_evidence(&EvidenceActV1::Request(cohort))
+                .await?;
+            self.restart_deadline();
+        }
+        let until = Monotonic::now().plus(self.deadline() * MEASURE_DEADLINES);
+        loop {
+            world::sleep(POLL_INTERVAL).await;
+            let found = self
+                .nodes
+                .evidence(request.clone(), self.deadline())
+                .await?;
+            let all: Vec<Measuring> = decode_all(&found.measurings).map_err(unreadable)?;
+            match all.iter().find(|it| it.is_open()) {
+                None => return verdict(&found, &all, payload),
+                Some(_) if found.missing.is_empty() && lasts(&all) => return Ok(()),
+                Some(open) if Monotonic::now() >= until => return Err(unanswered(open, &rules)),
+                Some(_) => {}
+            }
+        }
+    }
+}
+
+/// Says so if the rule's runners can never agree on a measurement.
+pub(crate) fn lack_of_runners(rules: &InForce, rule: &EvidenceRuleV1) -> Option<String> {
+    let listed = rules
+        .subjects
+        .iter()
+        .filter(|it| rule.runners.contains(&it.subject_id) && it.revoked_at_optional.is_none());
+    let persons = BTreeSet::from_iter(listed.map(|it| it.person())).len();
+    (persons < 2).then(|| format!("a measurement needs two runners of different persons, and the rule has {persons}: admit one, then run redlatch propose evidence again"))
+}
+
+/// The result once no request is open.
+fn verdict(
+    found: &v1::EvidenceResponse,
+    closed: &[Measuring],
+    payload: &ActionPayload,
+) -> Result<(), Failure> {
+    if found.missing.is_empty() {
+        return Ok(());
+    }
+    let refusal = found.refusal.parse().unwrap_or(Refusal::NotMeasured);
+    let is_restoration = matches!(payload, ActionPayload::GrantChange(it) if matches!(**it, GrantPayload::Restore(_)));
+    let hint = if closed.iter().any(|it| it.agreed.is_none()) {
+        "the runners disagree: redlatch autonomy names the one whose numbers are false"
+    } else if is_restoration {
+        "restore only the other grants, or add --tier A2, which needs no cases; redlatch autonomy shows the numbers"
+    } else if payload.class().is_external() {
+        refusal.hint()
+    } else {
+        "redlatch autonomy shows the numbers; a case is a landing that persons decide, as with redlatch land --ask"
+    };
+    Err(Failure::of_refusal(
+        refusal,
+        format!(
+            "refused: {}: {}",
+            refusal.code(),
+            Text::lossy(&found.missing)
+        ),
+    )
+    .hint(hint))
+}
+
+fn unanswered(open: &Measuring, rules: &InForce) -> Failure {
+    let listed = rules.evidence_rule().into_iter().flat_map(|it| &it.runners);
+    let silent = listed.filter(|runner| open.reports.iter().all(|(it, _)| it != *runner));
+    let silent = Vec::from_iter(silent.map(|it| it.as_str())).join(", ");
+    Failure::new(ExitCode::Unavailable, format!("unavailable: no measurement of {} from {silent}", open.cohort.subject_id)).hint(
+        "two listed runners must run as services, outside any stop, and belong to other persons than the subject; a higher --deadline waits longer",
+    )
 }

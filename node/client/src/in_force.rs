@@ -4,15 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use redlatch_journal::evidence::Canary;
 use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL, classify};
 use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    ConstitutionV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1, RosterV1,
-    SafetyKernelV1, SafetyState,
+    ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1,
+    RosterV1, SafetyKernelV1, SafetyState,
 };
+use redlatch_types::time::rfc3339;
 use redlatch_types::{
     Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId,
 };
@@ -46,6 +48,8 @@ pub struct InForce {
     pub outbox_root: Option<Digest>,
     /// How many actions of today count against the daily budget of a grant. Lacks the grants without any.
     pub committed_today: BTreeMap<GrantId, u64>,
+    /// The canaries that still limit their grants.
+    pub canaries: BTreeMap<GrantId, Canary>,
     /// The repositories that persons have added.
     pub repositories: Vec<RepositoryV1>,
     /// The repositories whose gates are relays.
@@ -72,7 +76,18 @@ impl InForce {
                     it.committed_today,
                 ))
             });
+            let canaries = answer
+                .grants
+                .iter()
+                .filter_map(|it| Some((&it.grant, it.canary.as_ref()?)));
+            let canaries = canaries.map(|(grant, canary)| {
+                Ok((
+                    AutonomyGrantV1::from_canonical(grant)?.id(),
+                    Canary::from_canonical(canary)?,
+                ))
+            });
             Ok(InForce {
+                canaries: canaries.collect::<Result<_, NotCanonical>>()?,
                 committed_today: used_today.collect::<Result<_, NotCanonical>>()?,
                 repositories: decode_all(&answer.repositories)?,
                 relayed: answer.relayed_repositories.iter().cloned().collect(),
@@ -120,6 +135,7 @@ impl InForce {
             root_acts: 0,
             outbox_root: None,
             committed_today: BTreeMap::new(),
+            canaries: BTreeMap::new(),
             repositories: Vec::new(),
             relayed: BTreeSet::new(),
         })
@@ -172,7 +188,26 @@ impl InForce {
             .find(|(it, _)| it == grant)
             .map_or(0, |(_, committed)| *committed);
         let today = self.committed_today.get(&grant.id()).copied();
-        now < grant.expires_at && grant.left(used, today.unwrap_or_default()) > 0
+        now < grant.expires_at
+            && grant.left(used, today.unwrap_or_default()) > 0
+            && self.canary_pause(grant, now).is_none()
+    }
+
+    /// Why the canary of a grant allows no action at state time `now`.
+    pub(crate) fn canary_pause(&self, grant: &AutonomyGrantV1, now: u64) -> Option<String> {
+        let canary = self
+            .canaries
+            .get(&grant.id())
+            .filter(|it| it.left(now) == 0)?;
+        Some(match canary.ends_at {
+            Some(end) => format!("the canary is used up until {}", rfc3339(end)),
+            None => "an error has closed the canary until the grant is renewed".to_owned(),
+        })
+    }
+
+    /// The evidence rule of the constitution.
+    pub fn evidence_rule(&self) -> Option<&EvidenceRuleV1> {
+        self.constitution.evidence_optional.as_deref()
     }
 
     /// Refuses a feature that the journal does not have yet.
@@ -293,12 +328,12 @@ pub(crate) fn repository_at<'a>(
         .find(|it| it.as_str().eq_ignore_ascii_case(name))
 }
 
-fn unreadable(fault: impl std::fmt::Display) -> Failure {
+pub(crate) fn unreadable(fault: impl std::fmt::Display) -> Failure {
     let text = format!("cannot read a node's answer: {fault}");
     Failure::new(ExitCode::Error, text).hint("install the same version of redlatch as on the nodes")
 }
 
-fn decode_all<T: Canonical>(records: &[Vec<u8>]) -> Result<Vec<T>, NotCanonical> {
+pub(crate) fn decode_all<T: Canonical>(records: &[Vec<u8>]) -> Result<Vec<T>, NotCanonical> {
     records.iter().map(|it| T::from_canonical(it)).collect()
 }
 

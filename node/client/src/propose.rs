@@ -10,17 +10,20 @@
 //! The action and the current mode determine who decides: persons, a policy or the verifiers. The answer says which.
 
 mod block;
+mod builds;
 mod change;
 mod check;
 mod constitution;
+mod evidence;
 pub mod grants;
+mod mode;
 mod refs;
 
 pub mod parse;
 pub mod subject;
 pub mod verifiers;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::decide::names_every_ground;
@@ -30,10 +33,11 @@ use redlatch_link::nodes::CallError;
 use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
+use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, ClientIdentityV1,
-    ExternalResource, GrantPayload, HumanKeyV1, KeyPayload, Mode, ModePayload, PromotionPayload,
-    ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
+    ExternalResource, GrantPayload, HumanKeyV1, KeyPayload, PromotionPayload, ResetPayload,
+    SubjectPayload, SwapPayload, Text, Tier,
 };
 use redlatch_types::{
     AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId,
@@ -52,8 +56,10 @@ use crate::progress::Reporter;
 use crate::{deciders, intent};
 
 pub use block::Block;
+pub use builds::{Build, Builds};
 pub use change::{Change, Promotion, Swap};
 pub use check::{CHECK_SECONDS, Check, usual_paths};
+pub use evidence::{Evidence, Spec};
 pub use refs::{Adoption, Protection};
 
 /// Lifetime and event id of a proposal.
@@ -126,13 +132,10 @@ async fn freeze(
     let submitted = match first {
         Some(first) => first,
         None => {
-            let (payload, executor) = action(&in_force).await?;
-            for text in deciders::notes(&in_force, &payload) {
-                client.reporter().notice(text);
-            }
-            let now = client.signed_status().await?.record().state_time;
+            let (mut payload, executor) = action(&in_force).await?;
+            let (now, ttl) = prepare(client, &in_force, &mut payload, terms.ttl).await?;
             let proposed = intent::proposal(&signer, &in_force, payload, executor, now)?;
-            intent::submit(client, &signer, proposed, &request, terms.ttl).await?
+            intent::submit(client, &signer, proposed, &request, ttl).await?
         }
     };
     let digest = match submitted.accepted().map_err(refused)? {
@@ -154,6 +157,38 @@ async fn freeze(
     Ok(Answered { answer, next })
 }
 
+/// Gets the measurements and the delay that the evidence rule requires, and reports what the proposer should know.
+/// Returns the state time, and a lifetime that includes the delay.
+async fn prepare(
+    client: &Client,
+    in_force: &InForce,
+    payload: &mut ActionPayload,
+    ttl: u64,
+) -> Result<(u64, u64), Failure> {
+    for text in deciders::notes(in_force, payload) {
+        client.reporter().notice(text);
+    }
+    let mut now = client.signed_status().await?.record().state_time;
+    let is_measured = matches!(
+        payload,
+        ActionPayload::GrantChange(_) | ActionPayload::ModeActivate(_)
+    );
+    if is_measured && in_force.evidence_rule().is_some() {
+        // The measurements must outlast the delay, and the delay begins after them.
+        mode::delay(payload, in_force, now);
+        client.measure_for(payload, true).await?;
+        now = client.signed_status().await?.record().state_time;
+    }
+    let delay = mode::delay(payload, in_force, now);
+    mode::report_delays(client, payload, in_force).await;
+    Ok((
+        now,
+        ttl.saturating_add(delay)
+            .min(INTENT_TTL_MS_MAX / 1_000)
+            .max(ttl),
+    ))
+}
+
 /// Freezes a change to the organism, unless this subject's intent for the same change still waits. So a command that was
 /// cut off can be repeated.
 ///
@@ -161,17 +196,15 @@ async fn freeze(
 /// [`Failure`], also if the journal refuses the change.
 pub async fn propose_once(
     client: &Client,
-    payload: ActionPayload,
+    mut payload: ActionPayload,
 ) -> Result<IntentDigest, Failure> {
     let (signer, in_force) = client.signer().await?;
     if let Some((digest, _)) = waiting_intent(client, (&signer, &in_force), &payload).await? {
         return Ok(digest);
     }
-    for text in deciders::notes(&in_force, &payload) {
-        client.reporter().notice(text);
-    }
+    let (_, ttl) = prepare(client, &in_force, &mut payload, Terms::default().ttl).await?;
     let proposal = intent::proposal(&signer, &in_force, payload, None, 0)?;
-    let (request, ttl) = (Request::unrepeatable(), Terms::default().ttl);
+    let request = Request::unrepeatable();
     match intent::submit(client, &signer, proposal, &request, ttl)
         .await?
         .accepted()
@@ -258,13 +291,10 @@ async fn payload(
             mode,
             evidence,
             rollback_plan,
-        } => ActionPayload::ModeActivate(activation(*mode, evidence, rollback_plan)?),
-        Change::PromoteGrant(it) => grant(GrantPayload::Promote(PromotionPayload {
-            dataset_digest: digest_of(&it.dataset)?,
-            rollback_digest: digest_of(&it.rollback_plan)?,
-            grant: promoted(it, in_force, now, reporter)?,
-            replaces_optional: it.replaces,
-        })),
+        } => mode::activation(*mode, evidence, rollback_plan.as_ref(), in_force)?,
+        Change::PromoteGrant(it) => grant(promotion(it, in_force, now, reporter)?),
+        Change::Evidence(it) => it.payload(client, in_force).await?,
+        Change::RemoveEvidence => evidence::removal(in_force)?,
         Change::DemoteGrant(id, tier) => grant(GrantPayload::Demote(*id, *tier)),
         Change::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
         Change::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
@@ -292,6 +322,7 @@ async fn payload(
         Change::BlockRatify(it) => return swap(it, ActionPayload::BlockRatify),
         Change::BlockArchive(it) => return swap(it, ActionPayload::BlockArchive),
         Change::Effect(it) => return swap(it, ActionPayload::ExternalEffect),
+        Change::Builds(it) => it.payload(&in_force.roster.builds)?,
         Change::NewQuorumKey => ActionPayload::VerifierSetChange(seats()),
         Change::ReplaceVerifier(it) => {
             ActionPayload::VerifierSetChange(verifiers::replaced(seats(), it)?)
@@ -310,22 +341,6 @@ fn swap(swap: &Swap, action: impl FnOnce(SwapPayload) -> ActionPayload) -> Resul
         new: swap.new.clone(),
     };
     Ok((action(payload), swap.executor.clone()))
-}
-
-fn activation(
-    mode: Mode,
-    evidence: &[PathBuf],
-    rollback_plan: &Path,
-) -> Result<ModePayload, Failure> {
-    let evidence = evidence.iter().map(|it| digest_of(it));
-    let mut evidence: Vec<Digest> = evidence.collect::<Result<_, _>>()?;
-    evidence.sort();
-    Ok(ModePayload {
-        mode,
-        activates_at: 0,
-        gate_receipts_digest: Digest::of(&evidence.to_canonical()),
-        rollback_plan_digest: digest_of(rollback_plan)?,
-    })
 }
 
 /// Warns of a scope that no subject has yet, because it may be a typing error.
@@ -362,24 +377,36 @@ fn text(what: &str, value: &str) -> Result<Text, Failure> {
     Text::new(value).map_err(|error| Failure::new(ExitCode::Usage, format!("{what}: {error}")))
 }
 
-/// SHA-256 of a file.
-fn digest_of(path: &Path) -> Result<Digest, Failure> {
-    Ok(file::digest_file(path)?)
+fn promotion(
+    it: &Promotion,
+    in_force: &InForce,
+    now: u64,
+    reporter: &Reporter,
+) -> Result<GrantPayload, Failure> {
+    let (dataset_digest, rollback_digest) = it.justification.digests(in_force)?;
+    let old = it
+        .replaces
+        .as_ref()
+        .map(|it| grants::only(in_force, it))
+        .transpose()?;
+    Ok(GrantPayload::Promote(PromotionPayload {
+        grant: promoted(it, old, in_force, now, reporter)?,
+        replaces_optional: old.map(AutonomyGrantV1::id),
+        dataset_digest,
+        rollback_digest,
+    }))
 }
 
 /// Builds a first grant, or a copy of an existing grant with the next tier.
 fn promoted(
     promotion: &Promotion,
+    old: Option<&AutonomyGrantV1>,
     in_force: &InForce,
     now: u64,
     reporter: &Reporter,
 ) -> Result<AutonomyGrantV1, Failure> {
     let expires_at = now.saturating_add(promotion.life.saturating_mul(1_000));
-    if let Some(replaced) = &promotion.replaces {
-        let mut grants = in_force.grants.iter().map(|(grant, _)| grant);
-        let old = grants
-            .find(|grant| grant.id() == *replaced)
-            .ok_or_else(|| usage("--replaces is not the id of an existing grant"))?;
+    if let Some(old) = old {
         let next = Tier::ALL.iter().copied().find(|tier| *tier > old.max_tier);
         return Ok(AutonomyGrantV1 {
             max_tier: next.ok_or_else(|| usage("the grant already has the highest tier, A5"))?,

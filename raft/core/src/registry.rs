@@ -141,6 +141,16 @@ pub fn mode_allows(mode: Mode, action: ActionClass, variant: AuthorityVariant) -
     }
 }
 
+/// The lowest tier and mode at which no person decides an action. `None` if persons always do.
+pub fn alone_from(action: ActionClass) -> Option<(Tier, Mode)> {
+    let row = ROWS.iter().find(|it| it.action == action)?;
+    match row.autonomous {
+        [QUORUM, _] => Some((row.tier, Mode::PolicyAutonomous)),
+        [_, QUORUM] => Some((row.tier, Mode::FullAutonomy)),
+        _ => None,
+    }
+}
+
 /// Whether `ingress`, the way by which a proposal arrives, allows the action. People and agents may
 /// propose everything. Hooks and jobs may propose day-to-day work only. Recovery and migration may
 /// propose nothing.

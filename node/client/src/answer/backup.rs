@@ -28,6 +28,16 @@ pub struct VerifiedJournal {
     pub digest: String,
     pub signed_at: String,
     pub signers: Vec<String>,
+    /// How many measurements of runners were computed again.
+    pub measurements: Decimal,
+    pub false_measurements: Vec<FalseMeasurement>,
+}
+
+/// A measurement that does not follow from the leaves before its request.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct FalseMeasurement {
+    pub position: Decimal,
+    pub runner: String,
 }
 
 /// `journal replay`.

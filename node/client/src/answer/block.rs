@@ -23,6 +23,7 @@ pub struct ListedBlock {
     pub checks: Vec<BlockCheck>,
     /// Such as "3 of 4 required receipts are fresh".
     pub summary: String,
+    pub risk: Option<String>,
 }
 
 /// A check that a block requires.

@@ -13,6 +13,7 @@
     reason = "docs/reference/output.md describes the members"
 )]
 
+mod autonomy;
 mod backup;
 mod bench;
 mod block;
@@ -32,6 +33,7 @@ mod manifest;
 mod mission;
 mod receipt;
 mod recovery;
+mod release;
 mod stop;
 
 use std::fmt;
@@ -40,7 +42,10 @@ use std::str::FromStr;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub use backup::{ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, VerifiedJournal};
+pub use autonomy::{Autonomy, EvidenceRule, Marked, MetricSpec, Standing};
+pub use backup::{
+    FalseMeasurement, ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, VerifiedJournal,
+};
 pub use bench::{
     Bench, ComparedRow, ComparedRows, ComparedRun, Comparison, DecisionTimes, GrowthPoint,
     GrowthReport, Machine, RecoveryTimes,
@@ -54,6 +59,7 @@ pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
     AskedVerifier, Certificate, CreatedOrganism, Drift, FoundingAnswer, NewNode, Node,
     PendingRollback, Pinned, Pins, Process, RejoinedNode, Running, Serving, State, Status,
+    UnlistedBuild,
 };
 pub use event::{EventView, Leaf};
 pub use failure::{Failed, FailureView};
@@ -81,6 +87,7 @@ pub use mission::{
 };
 pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
 pub use recovery::{Collected, RestoredStores};
+pub use release::{ReleaseFile, ReleaseManifest, ReleaseReport, ReleaseResult, VerifiedRelease};
 pub use stop::{Cause, Hold, Latch, Outbox, OutboxEntry, Raised, Readings, Rollback, Stop, View};
 
 /// A 64-bit integer that is a decimal string in JSON. Only the shortest decimal form is read.
@@ -141,6 +148,7 @@ answers![
     Approved,
     Attached,
     Attested,
+    Autonomy,
     ComparedRows,
     Comparison,
     Bench,
@@ -177,6 +185,7 @@ answers![
     LiveIntents,
     LiveMissions,
     Manifest,
+    Marked,
     MissionChanged,
     MissionReport,
     MissionUpdate,
@@ -194,6 +203,7 @@ answers![
     Raised,
     Readings,
     RecoveryTimes,
+    ReleaseReport,
     ReplayedJournal,
     Reported,
     RejoinedNode,
@@ -210,6 +220,7 @@ answers![
     Upgrade,
     Valid,
     VerifiedJournal,
+    VerifiedRelease,
 ];
 
 /// An answer as one line of JSON.

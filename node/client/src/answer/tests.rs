@@ -235,7 +235,7 @@ structures! {
     Admitted { party, until, file, fingerprint }
     GovernedRepository { repository, url }
     PartyBuild { party, build_id, supported_level, note }
-    Upgrade { feature_level, supported_level, parties, obstacles, next }
+    Upgrade { feature_level, supported_level, parties, obstacles, next, node_builds, verifier_builds }
     Advice { verifier, failure_domain, verdict, findings }
     Cause { name, outbox_epoch }
     Attested { verdict, findings, exit_code, digest, receipt, log, log_digest }
@@ -280,7 +280,24 @@ structures! {
     ListedJournal { name, leaves, history, signed_at, problem }
     ReplayedJournal { leaves, digest }
     SavedJournal { folder, origin, leaves, new_leaves, signed_at, signers }
-    VerifiedJournal { origin, leaves, digest, signed_at, signers }
+    VerifiedJournal { origin, leaves, digest, signed_at, signers, measurements, false_measurements }
+    FalseMeasurement { position, runner }
+    Autonomy { mode, leaves, rule, standings, hints }
+    EvidenceRule {
+        runners, reviewers, hides_verdicts, agent, reviewer, canary_actions, canary_seconds, mode_delay_seconds,
+        mode_release, releases
+    }
+    MetricSpec { cases, approvals, high_risk, error_bound_ppm, reversal_seconds, valid_seconds, summary }
+    Standing {
+        subject, role, grant, tier, mode, action, resources, cases, approvals, errors, high_risk, pending, recent,
+        recent_errors, upper_bound_ppm, upper_bound, proven, acts_alone, summary, missing, next
+    }
+    Marked { intent, subject, change, is_repeat }
+    ReleaseReport { mission, state, manifest, gates, review, channels, final_gate, is_final_gate_claimed, next }
+    ReleaseManifest { digest, name, version, repository, commit, files }
+    ReleaseFile { kind, name, bytes, sha256 }
+    ReleaseResult { name, state, is_required, about, by, findings, log_digest }
+    VerifiedRelease { valid, origin, has_rule, release }
     CreatedOrganism { folder, organism, origin, development }
     Node {
         name, address, unreachable, earlier_history, role, standing, membership, leader, term, last_log, applied,
@@ -330,10 +347,11 @@ structures! {
         organism, organism_name, development, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
         rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints, unchecked_repositories,
-        drifts, unsettled
+        drifts, unsettled, unlisted_builds
     }
+    UnlistedBuild { role, name, build_id, is_certain }
     Blocks { blocks }
-    ListedBlock { repository, name, branch, paths, boundary_version, contract_version, resolution_hash, checks, summary }
+    ListedBlock { repository, name, branch, paths, boundary_version, contract_version, resolution_hash, checks, summary, risk }
     BlockCheck { name, command, receipt }
     CommitChecks { repository, commit, tries, is_cut }
     CheckTry { check, number, state, runner, findings, log_digest }
@@ -474,7 +492,7 @@ variants! {
     CheckRequested { job, repository, check, commit }
     CheckReported { job, runner, verdict }
     GateReported { repository, is_relay, moved, weakness, unknown }
-        Evidence { act, by, about, detail }
+    Evidence { act, by, about, detail }
     HeadAdopted { resource, head }
     Unknown {}
 }
@@ -538,7 +556,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 75, "{visited:?}");
+    assert_eq!(visited.len(), 79, "{visited:?}");
 }
 
 #[test]

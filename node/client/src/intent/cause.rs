@@ -37,6 +37,7 @@ pub(crate) const BRANCH_MOVED: &str = "the branch has moved on";
 /// The cause if there is nothing to land.
 pub(crate) const ALREADY_LANDED: &str = "the commit is already the head of the branch";
 const GRANT_ENDED: &str = "the proposer's grant has expired or is used up";
+const CANARY_SPENT: &str = "the canary of the proposer's grant allows nothing more now";
 const RESERVED: &str = "an earlier intent on the same resource is not carried out yet";
 const WITHHELD: &str = "the sentinel withholds GREEN";
 const SENTINEL_SILENT: &str = "the sentinel does not answer, or cannot judge yet";
@@ -53,7 +54,7 @@ const AFTER_RULE: &str = "the sentinel's rules do not allow this resource: choos
 
 /// Parts of a cause, and the hint for each. The first match counts. A withdrawal stores only the text, and the sentinel
 /// gives its reasons only as text.
-const HINTS: [(&str, &str); 17] = [
+const HINTS: [(&str, &str); 18] = [
     ("is in a forbidden resource", AFTER_RULE),
     ("is not in an allowed resource", AFTER_RULE),
     (STOPPED, AFTER_STOP),
@@ -65,6 +66,10 @@ const HINTS: [(&str, &str); 17] = [
         "redlatch land --rebase rebases and lands; if you pass --evidence, fetch the branch, rebase on it, attest the new commit, and run redlatch land again",
     ),
     (ALREADY_LANDED, "there is nothing to land"),
+    (
+        CANARY_SPENT,
+        "redlatch autonomy says until when; run redlatch land again, and persons decide",
+    ),
     (
         GRANT_ENDED,
         "see redlatch governance; a daily budget returns at midnight UTC; an operator renews a grant with redlatch propose grant renew SUBJECT; until then persons can decide a landing: redlatch land --ask",
@@ -175,7 +180,7 @@ impl Surroundings {
                 let what = format!("{} ({})", usual_cause(refusal), refusal.code());
                 Cause::over(Refusal::SentinelRequired, what)
             }
-            None => Cause::over(self.ended_grant(intent, now)?, GRANT_ENDED),
+            None => self.ended_grant(intent, now)?,
         })
     }
 
@@ -190,13 +195,17 @@ impl Surroundings {
         Cause::over(Refusal::StaleHead, what)
     }
 
-    fn ended_grant(&self, intent: &SovereignActionIntentV1, now: u64) -> Option<Refusal> {
+    fn ended_grant(&self, intent: &SovereignActionIntentV1, now: u64) -> Option<Cause> {
         let id = intent.applicable_grant_id?;
         let (grant, _) = self.rules.grants.iter().find(|(it, _)| it.id() == id)?;
         if now >= grant.expires_at {
-            return Some(Refusal::Expired);
+            return Some(Cause::over(Refusal::Expired, GRANT_ENDED));
         }
-        (!self.rules.allows_more(grant, now)).then_some(Refusal::BudgetExceeded)
+        let what = self
+            .rules
+            .canary_pause(grant, now)
+            .map_or(GRANT_ENDED, |_| CANARY_SPENT);
+        (!self.rules.allows_more(grant, now)).then(|| Cause::over(Refusal::BudgetExceeded, what))
     }
 }
 
@@ -343,6 +352,7 @@ fn is_permanent(refusal: Refusal) -> bool {
             | Refusal::CandidateMismatch
             | Refusal::WrongVariant
             | Refusal::KernelFloor
+            | Refusal::NotMeasured
     )
 }
 

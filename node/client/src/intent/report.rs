@@ -20,6 +20,7 @@ use redlatch_types::event::{Authorized, Basis, Event};
 use redlatch_types::records::{
     AgentQuorumDecisionV1, OrganismKind, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
 };
+use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 
 use super::cause::{Cause, NODE_TIMEOUT, Observation, Prospect, Surroundings, UNDECIDED_STAGE};
@@ -194,6 +195,24 @@ async fn fetch_progress(client: &Client, digest: IntentDigest) -> v1::ProgressRe
     answers.max_by_key(known_votes).unwrap_or_default()
 }
 
+/// The summary of a committed change that waits for its time.
+fn delay(facts: &IntentFacts, outcome: &IntentOutcome) -> Option<String> {
+    let begins_at = facts.intent.payload.activates_at();
+    let void = facts
+        .surroundings
+        .as_ref()
+        .and_then(|it| it.void_reason(&facts.intent));
+    (matches!(outcome, IntentOutcome::Committed(_)) && begins_at > facts.now).then(|| match void {
+        Some(Refusal::Frozen | Refusal::EpochFenced) => {
+            "committed, but another change or a stop has voided it".to_owned()
+        }
+        _ => format!(
+            "committed; it takes effect at {}, if its evidence still holds",
+            rfc3339(begins_at)
+        ),
+    })
+}
+
 /// Builds the answer.
 fn report(facts: &IntentFacts) -> IntentReport {
     let intent = &facts.intent;
@@ -238,7 +257,8 @@ fn report(facts: &IntentFacts) -> IntentReport {
     IntentReport {
         intent: facts.digest.to_string(),
         state: intent_outcome.word().to_owned(),
-        summary: intent_outcome.summary(intent, cause),
+        summary: delay(facts, &intent_outcome)
+            .unwrap_or_else(|| intent_outcome.summary(intent, cause)),
         action: intent.action.to_string(),
         change: summary::what(&intent.payload),
         resource: intent.payload.resource().to_string(),

@@ -11,9 +11,10 @@ use redlatch_proto::v1;
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::records::{
-    AbortReason, AuthorityVariant, OutcomeKind, PositiveAuthorityTransactionV1,
+    AbortReason, ActionClass, AuthorityVariant, OutcomeKind, PositiveAuthorityTransactionV1,
     SovereignActionIntentV1, Text, WithdrawalV1,
 };
+use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, MarkerNumber, Refusal, SubjectId, TransactionId};
 
 use crate::client::request::Request;
@@ -192,7 +193,7 @@ impl<'a> Watch<'a> {
         Ok(CommitWait::TimedOut(cause))
     }
 
-    /// Reads leaves until the intent takes effect. For an external effect, that is the commit marker.
+    /// Reads leaves until the intent takes effect. For an external effect or a delayed mode, that is the commit marker.
     ///
     /// # Errors
     /// [`Failure`] if the intent was aborted or refused, or if the time is up.
@@ -206,6 +207,13 @@ impl<'a> Watch<'a> {
         };
         // Other changes take effect in the journal itself.
         if self.record.action.is_external() {
+            return Ok(Completion::Committed(commit_leaf.position));
+        }
+        let begins_at = self.record.payload.activates_at();
+        if self.record.action == ActionClass::ModeActivate && begins_at > self.now {
+            self.client
+                .reporter()
+                .notice(format!("the mode begins at {}", rfc3339(begins_at)));
             return Ok(Completion::Committed(commit_leaf.position));
         }
         while let Some((position, event)) = self.next_event(until).await? {

@@ -231,7 +231,14 @@ impl<'a> Proposer<'a> {
         proposal.base_optional = self.checked.base.clone();
         proposal.waived_checks = plan.waived.clone();
         proposal.pull_request_optional = plan.pull_request.clone();
-        if plan.ask {
+        let grant = self
+            .in_force
+            .grant(&signer.subject.subject_id, &proposal.payload, now);
+        let pause = grant.and_then(|it| self.in_force.canary_pause(it, now));
+        if let Some(pause) = &pause {
+            client.reporter().notice(format!("persons decide: {pause}"));
+        }
+        if plan.ask || pause.is_some() {
             self.ask_persons(&mut proposal, now)?;
         }
         let variant = match self.checked.is_for_persons {

@@ -1,7 +1,7 @@
 //! A block, as people write it for `redlatch block ratify`.
 
 use redlatch_types::Name;
-use redlatch_types::records::{ActionPayload, BlockPayload, BlockV1, GitRef};
+use redlatch_types::records::{ActionPayload, BlockPayload, BlockV1, GitRef, RiskClass};
 
 use super::check::{Check, check_usable, completed};
 use super::text;
@@ -24,6 +24,8 @@ pub struct Block {
     pub paths: Vec<String>,
     /// Its checks. Each gets the block's repository, and the name `BLOCK/NAME`.
     pub checks: Vec<Check>,
+    /// Sorts the cases that touch the block. `None` keeps its risk.
+    pub risk: Option<RiskClass>,
 }
 
 impl Block {
@@ -33,6 +35,7 @@ impl Block {
             .text("name", &self.name)
             .text("branch", &self.branch)
             .texts("paths", &self.paths)
+            .texts("risk", self.risk)
             .texts("checks", self.checks.iter().map(|it| serde_json::json!(it)))
     }
 
@@ -60,6 +63,7 @@ impl Block {
             };
             completed(check, in_force)
         });
+        let old = in_force.constitution.block(&branch.repository, &self.name);
         let block = in_force.constitution.with_next_versions(BlockV1 {
             name: self.name.clone(),
             paths: paths.collect::<Result<_, _>>()?,
@@ -67,7 +71,7 @@ impl Block {
             branch,
             boundary_version: 0,
             contract_version: 0,
-            risk_optional: None,
+            risk_optional: self.risk.or(old.and_then(|it| it.risk_optional)),
         });
         checked(BlockPayload::Ratify(block), &self.name, in_force)
     }

@@ -6,8 +6,10 @@ use redlatch_types::records::{ActionClass, Mode, ResolvePayload, ResourceScope, 
 use redlatch_types::{Bytes, GrantId, HumanKeyId, Name, SubjectId};
 
 use super::block::Block;
+use super::builds::Builds;
 use super::check::Check;
-use super::grants::{Renewal, Restoration};
+use super::evidence::Evidence;
+use super::grants::{Justification, Renewal, Restoration};
 use super::parse;
 use super::refs::{Adoption, Protection};
 use super::subject::Subject;
@@ -22,10 +24,10 @@ pub enum Change {
     Mode {
         /// The mode.
         mode: Mode,
-        /// Files that prove that the mode was tested.
+        /// Files that prove that the mode was tested. A higher mode needs files, unless there is an evidence rule.
         evidence: Vec<PathBuf>,
         /// File that describes how to return to the previous mode.
-        rollback_plan: PathBuf,
+        rollback_plan: Option<PathBuf>,
     },
     /// Give a first grant, or raise an existing grant by one tier.
     PromoteGrant(Box<Promotion>),
@@ -55,6 +57,10 @@ pub enum Change {
     Constitution(PathBuf),
     /// Add a named check to the constitution, or replace the one of its name. Without a command, remove it.
     Check(Check),
+    /// Set or change the evidence rule.
+    Evidence(Box<Evidence>),
+    /// Remove the evidence rule.
+    RemoveEvidence,
     /// Add a block, or replace the block of this name.
     RatifyBlock(Block),
     /// Archive a block: its repository, unless there is only one, and its name.
@@ -84,6 +90,8 @@ pub enum Change {
     NewQuorumKey,
     /// Replace a verifier. The four verifiers then create a new key.
     ReplaceVerifier(Replace),
+    /// Change the lists of builds of nodes and verifiers.
+    Builds(Builds),
 }
 
 /// A first grant (tier A1 at most), or the next tier of an existing one.
@@ -91,8 +99,8 @@ pub enum Change {
 pub struct Promotion {
     /// Subject that gets the grant. Not needed with `replaces`.
     pub subject: Option<SubjectId>,
-    /// Id of an existing grant to raise by one tier. Everything else in it stays the same.
-    pub replaces: Option<GrantId>,
+    /// An existing grant to raise by one tier: its id, or its subject if that has only one. Everything else in it stays.
+    pub replaces: Option<String>,
     /// Role of the subject, for information only.
     pub role: Name,
     /// Classes of actions that the grant allows.
@@ -111,10 +119,8 @@ pub struct Promotion {
     pub daily_budget: Option<u64>,
     /// How long the grant is valid, in seconds of state time.
     pub life: u64,
-    /// File with the data that justifies the promotion.
-    pub dataset: PathBuf,
-    /// File that describes how to take the promotion back.
-    pub rollback_plan: PathBuf,
+    /// Why.
+    pub justification: Justification,
 }
 
 /// Changes the head of an external resource from `old` to `new`.
@@ -137,9 +143,11 @@ impl Change {
     pub(super) fn later_feature(&self) -> Option<&'static str> {
         match self {
             Change::RenewGrant(_) => Some("a renewal"),
+            Change::Evidence(_) | Change::RemoveEvidence => Some("an evidence rule"),
             Change::Check(_) => Some("a named check"),
             Change::RatifyBlock(_) | Change::ArchiveBlock(..) => Some("a block"),
             Change::Protect(_) => Some("a choice of protected refs"),
+            Change::Builds(_) => Some("a list of builds"),
             Change::Adopt(_) => Some("an adoption"),
             Change::RestoreGrants(_) => Some("a restoration"),
             Change::ScopeSubject(..) => Some("a change of scopes without a new key"),
@@ -159,11 +167,13 @@ impl Change {
             } => of("propose mode")
                 .text("mode", mode)
                 .files("evidence", evidence)
-                .files("rollback_plan", [rollback_plan]),
+                .files("rollback_plan", rollback_plan),
             Change::PromoteGrant(it) => it.content(),
             Change::DemoteGrant(grant, tier) => of("propose grant demote")
                 .text("grant", grant)
                 .text("tier", tier),
+            Change::Evidence(it) => it.content(),
+            Change::RemoveEvidence => of("propose evidence").text("remove", true),
             Change::Check(it) => it.content(),
             Change::RatifyBlock(it) => it.content(),
             Change::ArchiveBlock(repository, name) => of("block archive")
@@ -199,6 +209,7 @@ impl Change {
             Change::BlockRatify(it) => it.content("propose block-ratify"),
             Change::BlockArchive(it) => it.content("propose block-archive"),
             Change::Effect(it) => it.content("propose effect"),
+            Change::Builds(it) => it.content(),
             Change::NewQuorumKey => of("key dkg"),
             Change::ReplaceVerifier(it) => of("key replace")
                 .text("verifier", &it.verifier)
@@ -212,9 +223,10 @@ impl Change {
 
 impl Promotion {
     fn content(&self) -> Content {
-        Content::of("propose grant promote")
+        self.justification
+            .add_to(Content::of("propose grant promote"))
             .texts("subject", &self.subject)
-            .texts("replaces", self.replaces)
+            .texts("replaces", &self.replaces)
             .unless("role", &self.role, "developer")
             .texts("actions", &self.actions)
             .texts("risks", &self.risks)
@@ -224,8 +236,6 @@ impl Promotion {
             .unless("budget", self.budget, "100")
             .texts("daily_budget", self.daily_budget)
             .unless("life", self.life, "2592000")
-            .files("dataset", [&self.dataset])
-            .files("rollback_plan", [&self.rollback_plan])
     }
 }
 

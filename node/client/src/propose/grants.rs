@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use redlatch_link::file;
+use redlatch_link::text::pasted_id;
+use redlatch_types::Digest;
 use redlatch_types::records::{
     AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier,
 };
@@ -15,14 +17,18 @@ use crate::in_force::InForce;
 pub const BUDGET: u64 = 100;
 /// The default lifetime of a grant, in seconds.
 pub const LIFE_S: u64 = 30 * 86_400;
+/// Stands for the data, where a change needs no file.
+pub(super) const MEASURED: &str = "No file: the journal has the evidence that this change needs.";
+/// Stands for the rollback plan, where a change needs no file.
+pub(super) const WAY_BACK: &str = "Demote the grant, or propose the previous mode.";
 
-/// The files that justify more autonomy.
-#[derive(Clone, Debug)]
+/// The files that justify more autonomy. Under an evidence rule they are optional, and prove nothing.
+#[derive(Clone, Debug, Default)]
 pub struct Justification {
     /// File with the data that justifies it.
-    pub dataset: PathBuf,
+    pub dataset: Option<PathBuf>,
     /// File that describes how to take it back.
-    pub rollback_plan: PathBuf,
+    pub rollback_plan: Option<PathBuf>,
 }
 
 /// A new budget and a new end for a grant.
@@ -52,10 +58,41 @@ pub struct Restoration {
 }
 
 impl Justification {
-    fn add_to(&self, content: Content) -> Content {
+    pub(super) fn add_to(&self, content: Content) -> Content {
         content
-            .files("dataset", [&self.dataset])
-            .files("rollback_plan", [&self.rollback_plan])
+            .files("dataset", &self.dataset)
+            .files("rollback_plan", &self.rollback_plan)
+    }
+
+    /// The digests of the data and of the rollback plan.
+    pub(super) fn digests(&self, in_force: &InForce) -> Result<(Digest, Digest), Failure> {
+        let rule = in_force.evidence_rule();
+        Ok((
+            justifying("--dataset", self.dataset.as_ref(), rule.map(|_| MEASURED))?,
+            justifying(
+                "--rollback-plan",
+                self.rollback_plan.as_ref(),
+                rule.map(|_| WAY_BACK),
+            )?,
+        ))
+    }
+}
+
+/// The digest of the file of an option, or else of its default text.
+pub(super) fn justifying(
+    option: &str,
+    path: Option<&PathBuf>,
+    default: Option<&str>,
+) -> Result<Digest, Failure> {
+    match (path, default) {
+        (Some(path), _) => Ok(file::digest_file(path)?),
+        (None, Some(text)) => Ok(Digest::of(text.as_bytes())),
+        (None, None) => Err(usage(&format!(
+            "{option} FILE is required, because the constitution has no evidence rule"
+        ))
+        .hint(
+            "under a rule the journal's cases take the place of files: redlatch propose evidence",
+        )),
     }
 }
 
@@ -70,10 +107,8 @@ impl Renewal {
     }
 
     pub(super) fn payload(&self, in_force: &InForce, now: u64) -> Result<RenewalPayload, Failure> {
-        let [grant] = named(in_force, &self.grant)?[..] else {
-            let text = format!("{} has several grants", self.grant);
-            return Err(usage(&text).hint("name one by its id: redlatch governance lists them"));
-        };
+        let grant = only(in_force, &self.grant)?;
+        let (dataset_digest, rollback_digest) = self.justification.digests(in_force)?;
         Ok(RenewalPayload {
             grant_id: grant.id(),
             subject_id: grant.subject_id.clone(),
@@ -83,8 +118,8 @@ impl Renewal {
                 .or(grant.daily_budget_optional)
                 .filter(|it| *it > 0),
             expires_at: now.saturating_add(self.life.saturating_mul(1_000)),
-            dataset_digest: file::digest_file(&self.justification.dataset)?,
-            rollback_digest: file::digest_file(&self.justification.rollback_plan)?,
+            dataset_digest,
+            rollback_digest,
         })
     }
 }
@@ -107,10 +142,11 @@ impl Restoration {
         }
         grants.sort_by_key(|it| it.grant_id);
         grants.dedup();
+        let (dataset_digest, rollback_digest) = self.justification.digests(in_force)?;
         Ok(RestorationPayload {
             grants,
-            dataset_digest: file::digest_file(&self.justification.dataset)?,
-            rollback_digest: file::digest_file(&self.justification.rollback_plan)?,
+            dataset_digest,
+            rollback_digest,
         })
     }
 
@@ -137,11 +173,24 @@ impl Restoration {
     }
 }
 
+/// The grant with this id, or the only grant of this subject.
+pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrantV1, Failure> {
+    let [grant] = named(in_force, name)?[..] else {
+        let text = format!("{name} has several grants");
+        return Err(usage(&text).hint("name one by its id: redlatch governance lists them"));
+    };
+    Ok(grant)
+}
+
 /// The grant with this id, or the grants of this subject. There must be one.
 fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV1>, Failure> {
     let grants = in_force.grants.iter().map(|(it, _)| it);
     let is_named = |it: &&AutonomyGrantV1| {
-        it.subject_id.as_str() == name || it.id().to_string().eq_ignore_ascii_case(name)
+        it.subject_id.as_str() == name
+            || it
+                .id()
+                .to_string()
+                .eq_ignore_ascii_case(pasted_id(name).as_deref().unwrap_or(name))
     };
     let found: Vec<_> = grants.filter(is_named).collect();
     match found.is_empty() {

@@ -1,8 +1,39 @@
-//! Resource scopes as people write them.
+//! Resource scopes, durations and rates as people write them.
 
 use redlatch_link::prefix::Realms;
 use redlatch_types::Name;
 use redlatch_types::records::{ActionClass, ResourceScope, Text};
+
+/// The units of a duration with their seconds, the largest first.
+const UNITS: [(char, u64); 4] = [('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
+
+/// Parses a duration such as `12h` into seconds. A number alone means seconds.
+pub fn duration(text: &str) -> Result<u64, String> {
+    let with_unit = UNITS
+        .iter()
+        .find_map(|(unit, seconds)| Some((text.strip_suffix(*unit)?, *seconds)));
+    let (number, unit) = with_unit.unwrap_or((text, 1));
+    let seconds = number.parse().ok().and_then(|it| unit.checked_mul(it));
+    seconds.ok_or_else(|| "write a whole number with s, m, h or d, such as 12h".to_owned())
+}
+
+/// Seconds in the form that [`duration`] reads.
+pub fn duration_text(seconds: u64) -> String {
+    let whole = UNITS
+        .into_iter()
+        .find(|(_, it)| seconds > 0 && seconds.is_multiple_of(*it));
+    let (unit, size) = whole.unwrap_or(('s', 1));
+    format!("{}{unit}", seconds / size)
+}
+
+/// Parses a percentage such as `2.5` or `5%` into parts per million.
+pub fn percent(text: &str) -> Result<u64, String> {
+    let number = text.strip_suffix('%').unwrap_or(text);
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let ppm = format!("{whole}{fraction:0<4}").parse().ok();
+    ppm.filter(|_| !whole.is_empty() && fraction.len() <= 4)
+        .ok_or_else(|| "write a percentage with at most four decimals, such as 2.5".to_owned())
+}
 
 /// Parses a resource scope, written as `realm:path-prefix`.
 pub fn scope(text: &str) -> Result<ResourceScope, String> {
@@ -36,6 +67,30 @@ pub(super) fn flaws<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parses_durations_and_percentages_exactly() {
+        assert_eq!(
+            ["0", "90", "30m", "7d"].map(duration),
+            [0, 90, 1_800, 604_800].map(Ok)
+        );
+        assert_eq!([0, 90, 129_600].map(duration_text), ["0s", "90s", "36h"]);
+        assert_eq!(
+            ["5", "2.5%", "0.0001"].map(percent),
+            [50_000, 25_000, 1].map(Ok)
+        );
+        for bad in [
+            "",
+            "-1",
+            "1.5h",
+            "1w",
+            "0.00001",
+            "1,5",
+            "999999999999999999d",
+        ] {
+            assert!(duration(bad).is_err() && percent(bad).is_err(), "{bad}");
+        }
+    }
 
     #[test]
     fn refuses_a_scope_without_a_path() {

@@ -7,7 +7,7 @@
 //!     read, check signatures
 //! ```
 //!
-//! The memory holds one state and a few bundles, however long the journal is.
+//! The memory holds one state and a few bundles, however long the journal is. Counting cases adds a record per action.
 
 use std::fs::{File, TryLockError};
 use std::path::Path;
@@ -15,6 +15,7 @@ use std::sync::mpsc::sync_channel;
 use std::thread;
 
 use redlatch_journal::State;
+use redlatch_journal::evidence::Cases;
 use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
 use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
 use redlatch_link::exit::ExitCode;
@@ -207,7 +208,7 @@ pub fn replay(
         let text = format!("{} has only {size} leaves", folder.path().display());
         return Err(Failure::new(ExitCode::Usage, text));
     }
-    replay_first(folder, size, to, reporter)
+    replay_first(folder, size, to, None, reporter)
 }
 
 /// Decides all leaves that a head covers again, and compares them with it. The folder need not have this head yet.
@@ -219,13 +220,23 @@ pub fn replay_under(
     head: &SignedHead,
     reporter: &Reporter,
 ) -> Result<Replay, Failure> {
+    replay_counting(folder, head, None, reporter)
+}
+
+/// Like [`replay_under`], and can also count the cases.
+pub(super) fn replay_counting(
+    folder: &TileFolder,
+    head: &SignedHead,
+    cases: Option<&mut Cases>,
+    reporter: &Reporter,
+) -> Result<Replay, Failure> {
     let Checkpoint { size, root, .. } = head.checkpoint;
     let missing = folder.first_missing(size);
     if let Some(bundle) = missing.filter(|it| it.content == Content::Leaves) {
         // Fail before the long work.
         folder.leaves(bundle)?;
     }
-    let replay = replay_first(folder, size, size, reporter).map_err(|failure| {
+    let replay = replay_first(folder, size, size, cases, reporter).map_err(|failure| {
         match root_after(folder, size, size) == Ok(root) {
             true => failure.hint(UNREPLAYABLE_HINT),
             false => failure,
@@ -254,6 +265,7 @@ fn replay_first(
     folder: &TileFolder,
     size: u64,
     to: u64,
+    mut cases: Option<&mut Cases>,
     reporter: &Reporter,
 ) -> Result<Replay, Failure> {
     let bundles = || tiles::bundles(0, size).take_while(move |bundle| bundle.first() < to);
@@ -276,6 +288,9 @@ fn replay_first(
             for (position, leaf) in (bundle.first()..to).zip(leaves) {
                 let leaf = leaf?;
                 let event = leaf.event().word();
+                if let Some(cases) = &mut cases {
+                    cases.follow(replay.state(), leaf.event());
+                }
                 let taken = replay.take(leaf);
                 taken.map_err(|fault| bad_leaf(position, Some(event), &fault))?;
             }

@@ -233,7 +233,7 @@ fn check(
     match source {
         Source::LastHead => Ok(()),
         Source::Checkpoint | Source::Node(_) => {
-            blocking(|| check_leaves(folder, head, reporter)).map(drop)
+            blocking(|| check_leaves(folder, head, None, reporter)).map(drop)
         }
     }
 }

@@ -103,7 +103,7 @@ fn a_saved_journal_proves_itself_after_each_save() {
     for leaves in [LEAVES, LEAVES + 1, 512, 900] {
         grow(&mut world, leaves);
         save(&folder, &world);
-        let (head, state) = check_all(&folder, &Reporter::default()).expect("good");
+        let (head, state, _) = check_all(&folder, &Reporter::default()).expect("good");
         assert_eq!(head.checkpoint.size, world.state.kept().size);
         assert_eq!((head.nodes.len(), head.witnesses.len()), (3, 4));
         let mut authority = world.state.authority.clone();
@@ -207,14 +207,14 @@ fn continues_an_interrupted_save() {
     for leaf in &world.leaves[300..600] {
         writer.add(leaf.clone()).expect("written");
     }
-    let (head, _) =
+    let (head, ..) =
         check_all(&folder, &Reporter::default()).expect("the earlier backup is complete");
     assert_eq!(head.checkpoint.size, 300);
     let mut writer = LeafWriter::open(&folder, 300).expect("complete");
     assert!(writer.resume(size).expect("written"));
     assert_eq!(writer.size(), 512);
     save(&folder, &world);
-    let (head, _) = check_all(&folder, &Reporter::default()).expect("good");
+    let (head, ..) = check_all(&folder, &Reporter::default()).expect("good");
     assert_eq!(head.checkpoint.size, size);
 }
 
@@ -292,7 +292,7 @@ fn a_journal_that_does_not_replay_leaves_the_earlier_backup_whole() {
         assert!(refused.text.starts_with("leaf 300 "), "{refused}");
         let hint = refused.hint.expect("a hint");
         assert!(hint.contains("what the nodes have signed"), "{hint}");
-        let (head, _) = check_all(&folder, &Reporter::default()).expect("the earlier backup");
+        let (head, ..) = check_all(&folder, &Reporter::default()).expect("the earlier backup");
         assert_eq!(head.checkpoint.size, 300);
     }
     try_save(&folder, &world, Source::LastHead).expect("an auditor must get the journal");

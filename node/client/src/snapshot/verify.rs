@@ -5,10 +5,12 @@
 //! | every leaf is decided again | a changed, missing or invented leaf |
 //! | nodes and witnesses have signed the head over these leaves | another journal, or a missing end |
 //! | every tile of hashes belongs to the leaves | a changed tile, which would make proofs fail |
+//! | every measurement is computed again | a runner that has reported other numbers |
 
 use std::path::Path;
 
 use redlatch_journal::State;
+use redlatch_journal::evidence::Cases;
 use redlatch_journal::replay::LeafFault;
 use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
 use redlatch_link::exit::ExitCode;
@@ -18,7 +20,7 @@ use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::merkle::leaf_hash;
 
 use super::folder::{self, Lock, SignedHead, damaged};
-use crate::answer::{ReplayedJournal, VerifiedJournal};
+use crate::answer::{FalseMeasurement, ReplayedJournal, VerifiedJournal};
 use crate::failure::Failure;
 use crate::progress::Reporter;
 
@@ -28,15 +30,38 @@ use crate::progress::Reporter;
 /// [`Failure`] that names the first bad leaf, or the part that is damaged.
 pub fn verify(path: &Path, reporter: &Reporter) -> Result<(VerifiedJournal, SignedHead), Failure> {
     let _lock = folder::lock_saved(path, Lock::Read, reporter)?;
-    let (head, state) = check_all(&TileFolder::new(path), reporter)?;
+    let (head, state, cases) = check_all(&TileFolder::new(path), reporter)?;
+    let reports = cases
+        .false_reports
+        .iter()
+        .map(|(position, runner)| FalseMeasurement {
+            position: (*position).into(),
+            runner: runner.to_string(),
+        });
     let answer = VerifiedJournal {
         origin: head.checkpoint.origin.to_string(),
         leaves: head.checkpoint.size.into(),
         digest: state.digest().to_string(),
         signed_at: head.signed_at(),
         signers: [&head.nodes[..], &head.witnesses].concat(),
+        measurements: cases.recomputed.into(),
+        false_measurements: reports.collect(),
     };
     Ok((answer, head))
+}
+
+impl VerifiedJournal {
+    /// The failure of an audit, if a runner has reported other numbers. Such a journal is still a good backup.
+    pub fn audit_failure(&self) -> Option<Failure> {
+        let FalseMeasurement { position, runner } = self.false_measurements.first()?;
+        let text = format!(
+            "leaf {position}: the measurement of {runner} does not follow from the leaves before it"
+        );
+        Some(
+            Failure::new(ExitCode::Error, text)
+                .hint("replace that runner, and compare the grants with redlatch autonomy"),
+        )
+    }
 }
 
 /// The digest of the state after the first `to` leaves, or after all.
@@ -56,14 +81,14 @@ pub fn replay(
     })
 }
 
-/// Makes all checks of this module. Returns the signed head, and the state that the leaves lead to.
+/// Makes all checks of this module. Returns the signed head, and the state and the cases that the leaves lead to.
 ///
 /// # Errors
 /// [`Failure`] that names the first bad leaf, or the part that is damaged.
 pub(super) fn check_all(
     folder: &TileFolder,
     reporter: &Reporter,
-) -> Result<(SignedHead, State), Failure> {
+) -> Result<(SignedHead, State, Cases), Failure> {
     let head = folder::signed_head(folder)?;
     folder.check_act()?;
     let missing = folder.first_missing(head.checkpoint.size);
@@ -71,9 +96,10 @@ pub(super) fn check_all(
         // Fail before the long work.
         folder.hashes(tile)?;
     }
-    let state = check_leaves(folder, &head, reporter)?;
+    let mut cases = Cases::default();
+    let state = check_leaves(folder, &head, Some(&mut cases), reporter)?;
     check_hashes(folder, &head.checkpoint)?;
-    Ok((head, state))
+    Ok((head, state, cases))
 }
 
 /// Decides all leaves that a head covers again. Returns the state that they lead to.
@@ -83,9 +109,10 @@ pub(super) fn check_all(
 pub(super) fn check_leaves(
     folder: &TileFolder,
     head: &SignedHead,
+    cases: Option<&mut Cases>,
     reporter: &Reporter,
 ) -> Result<State, Failure> {
-    let state = folder::replay_under(folder, head, reporter)?.finish();
+    let state = folder::replay_counting(folder, head, cases, reporter)?.finish();
     let state = state.map_err(|fault| cut_off(&fault))?;
     check_roster(head, &state)?;
     Ok(state)

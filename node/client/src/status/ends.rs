@@ -10,18 +10,25 @@ use crate::in_force::InForce;
 const ADMISSION_WARNING_MS: u64 = 30 * DAY_MS;
 /// Most hints about grants, and most about admissions.
 const HINTS_MAX: usize = 10;
-const FILES: &str = "--dataset FILE --rollback-plan FILE";
+const FILES: &str = " --dataset FILE --rollback-plan FILE";
 
 /// One sentence with a command for each thing to do, at state time `now`.
 pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
+    let files = rules.evidence_rule().map_or(FILES, |_| "");
     let running_out = rules
         .grants
         .iter()
         .filter(|(it, committed)| it.is_running_out(*committed, now));
     let renewals = running_out.map(|(it, committed)| {
-let (left, end) = (it.budget.saturating_sub(*committed), rfc3339(it.expires_at));
-format!("a grant of {} runs out: {left} actions are left, until {end}. Renew it: redlatch propose grant renew {} {FILES}", it.subject_id, it.id())
-});
+        let (left, end) = (it.budget.saturating_sub(*committed), rfc3339(it.expires_at));
+        let (name, renew) = (
+            &it.subject_id,
+            format!("redlatch propose grant renew {}{files}", it.id()),
+        );
+        format!(
+            "a grant of {name} runs out: {left} actions are left, until {end}. Renew it: {renew}"
+        )
+    });
     let mut hints: Vec<String> = renewals.take(HINTS_MAX).collect();
     let is_lowered = rules
         .grants
@@ -29,7 +36,7 @@ format!("a grant of {} runs out: {left} actions are left, until {end}. Renew it:
         .any(|(it, _)| it.restorable_tier_optional.is_some());
     if is_lowered && rules.grounds.is_empty() {
         hints.push(format!(
-            "a reset has lowered grants. Restore them: redlatch propose grant restore {FILES}"
+            "a reset has lowered grants. Restore them: redlatch propose grant restore{files}"
         ));
     }
     hints.extend(admissions(rules, now).take(HINTS_MAX));

@@ -162,8 +162,8 @@ impl People {
 
     fn restoration(&self) -> Change {
         let justification = Justification {
-            dataset: self.brief.clone(),
-            rollback_plan: self.brief.clone(),
+            dataset: Some(self.brief.clone()),
+            rollback_plan: Some(self.brief.clone()),
         };
         Change::RestoreGrants(Restoration {
             grants: Vec::new(),

@@ -1,0 +1,161 @@
+//! `redlatch autonomy`.
+
+use std::path::Path;
+
+use clap::{Args, Subcommand};
+use redlatch_client::answer::{Autonomy, EvidenceRule, Marked, Standing};
+use redlatch_client::autonomy::Ledger;
+use redlatch_client::propose::parse::duration_text;
+use redlatch_link::text::pasted_id;
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::SubjectId;
+
+#[derive(Args)]
+pub(crate) struct AutonomyArguments {
+    /// Show only this agent or reviewer.
+    subject: Option<SubjectId>,
+    #[command(subcommand)]
+    command: Option<AutonomyCommand>,
+}
+
+#[derive(Subcommand)]
+enum AutonomyCommand {
+    /// Mark a landing as an error of its agent, as a person or operator. This reverts nothing, and is final.
+    Wrong {
+        /// The last commit of the landing, or the intent of any action.
+        #[arg(value_name = "COMMIT_OR_INTENT")]
+        landing: String,
+        /// What was wrong.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+    },
+}
+
+pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
+    let client = common.client("operator")?;
+    let Some(AutonomyCommand::Wrong { landing, reason }) = arguments.command else {
+        let answer = client
+            .autonomy(&mut Ledger::default(), arguments.subject.as_ref())
+            .await?;
+        return common.print(&answer, |it| common.repeat_dir_in(&text(it), &["propose"]));
+    };
+    let name = pasted_id(&landing).unwrap_or(landing);
+    for intent in client.landings_named(&name, Path::new(".")).await? {
+        common.print(&client.mark_wrong(intent, &reason).await?, marked_text)?;
+    }
+    output::note("a mark reverts nothing; redlatch autonomy shows the new numbers");
+    Ok(0)
+}
+
+fn marked_text(it: &Marked) -> String {
+    let marked = if it.is_repeat {
+        "marked before"
+    } else {
+        "marked"
+    };
+    output::lines(&[
+        (marked, it.intent.clone()),
+        ("change", it.change.clone()),
+        ("error of", it.subject.clone()),
+    ])
+}
+
+fn text(answer: &Autonomy) -> String {
+    let mut head = vec![("mode", answer.mode.clone())];
+    head.extend(answer.rule.iter().flat_map(rule_lines));
+    head.extend(answer.hints.iter().map(|it| ("note", it.clone())));
+    let mut parts = vec![output::lines(&head)];
+    if !answer.standings.is_empty() {
+        let headings = [
+            "SUBJECT",
+            "TIER",
+            "FOR",
+            "CASES",
+            "APPROVALS",
+            "ERRORS",
+            "PENDING",
+            "UPPER BOUND",
+            "EVIDENCE",
+        ];
+        parts.push(output::table(
+            &headings,
+            &Vec::from_iter(answer.standings.iter().map(row)),
+        ));
+    }
+    parts.extend(answer.standings.iter().map(details));
+    parts.join("\n")
+}
+
+fn rule_lines(rule: &EvidenceRule) -> Vec<(&'static str, String)> {
+    let release = rule
+        .mode_release
+        .as_ref()
+        .map(|it| format!(", and needs release {it}"));
+    let reviewers = rule
+        .reviewers
+        .first()
+        .map(|_| rule.reviewer.summary.clone());
+    let mut lines = vec![
+        ("agents need", rule.agent.summary.clone()),
+        ("reviewers need", reviewers.unwrap_or_default()),
+        (
+            "canary",
+            format!(
+                "allows {}, then waits {}",
+                rule.canary_actions,
+                duration_text(rule.canary_seconds.0)
+            ),
+        ),
+        (
+            "a higher mode",
+            format!(
+                "waits {}{}",
+                duration_text(rule.mode_delay_seconds.0),
+                release.unwrap_or_default()
+            ),
+        ),
+        ("measured by", rule.runners.join(", ")),
+        ("releases", rule.releases.join(", ")),
+    ];
+    lines.retain(|(_, it)| !it.is_empty());
+    lines
+}
+
+fn row(it: &Standing) -> Vec<String> {
+    let action = if it.role == "reviewer" {
+        "review"
+    } else {
+        &it.action
+    };
+    let tier = it.tier.as_deref().unwrap_or("-");
+    let mut cells = vec![
+        it.subject.clone(),
+        tier.to_owned(),
+        format!("{action} {}", it.resources),
+    ];
+    cells.extend([it.cases, it.approvals, it.errors, it.pending].map(|it| it.to_string()));
+    cells.extend([
+        it.upper_bound.clone(),
+        if it.proven { "proven" } else { "not proven" }.to_owned(),
+    ]);
+    cells
+}
+
+fn details(it: &Standing) -> String {
+    let mut lines = vec![(
+        it.subject.as_str(),
+        format!("on {} {}", it.resources, it.summary),
+    )];
+    if it.recent.0 > it.cases.0 + it.pending.0 {
+        lines.push((
+            "  errors",
+            format!(
+                "{} in its latest {} actions, with those that no person decided",
+                it.recent_errors, it.recent
+            ),
+        ));
+    }
+    lines.extend(it.missing.iter().map(|it| ("  missing", it.clone())));
+    lines.extend(it.next.iter().map(|it| ("  next", it.clone())));
+    output::lines(&lines)
+}

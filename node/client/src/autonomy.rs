@@ -1,0 +1,135 @@
+//! Earned autonomy: the numbers of agents and reviewers, and the marks with which persons report errors.
+//!
+//! ```text
+//!   nodes ══ leaves, signed head ══▶ Ledger ──▶ report: cases, errors, what is missing, the next command
+//! ```
+//!
+//! The client counts for itself. It believes no number from a node or a runner.
+
+mod mark;
+mod report;
+#[cfg(test)]
+mod tests;
+
+pub use redlatch_journal::evidence::Ledger;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::world::Monotonic;
+use redlatch_proto::v1::leaf_at::At;
+use redlatch_types::SubjectId;
+use redlatch_types::event::Event;
+use redlatch_types::policy::RequiredSigners;
+use redlatch_types::receipt::{Receipt, Verified, verify_for};
+
+use crate::answer::Autonomy;
+use crate::client::Client;
+use crate::config::read_policy;
+use crate::failure::{Failure, usage};
+use crate::snapshot::Meter;
+use crate::tail::Tail;
+
+pub use report::report;
+
+impl Client {
+    /// The numbers of one subject, or of all. Reads only the leaves that `ledger` lacks, and none without a rule.
+    ///
+    /// # Errors
+    /// [`Failure`] if the subject is not measured, or as from [`Client::catch_up`].
+    pub async fn autonomy(
+        &self,
+        ledger: &mut Ledger,
+        subject: Option<&SubjectId>,
+    ) -> Result<Autonomy, Failure> {
+        let rules = self.for_call().await?.in_force().await?;
+        if rules.evidence_rule().is_none() {
+            return Ok(report::unmeasured(&rules));
+        }
+        self.catch_up(ledger).await?;
+        let mut answer = report(ledger).unwrap_or_else(|| report::unmeasured(&rules));
+        if let Some(subject) = subject {
+            answer.standings.retain(|it| it.subject == subject.as_str());
+            if answer.standings.is_empty() {
+                return Err(
+                    usage(&format!("{subject} is no measured agent or reviewer"))
+                        .hint("redlatch autonomy lists them"),
+                );
+            }
+        }
+        Ok(answer)
+    }
+
+    /// Reads the new leaves, and proves the whole ledger by a fresh signed head. After a recovery it begins again. A call
+    /// that fails or is cancelled keeps its progress, and the next call proves that too.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers, or if the leaves are not those of the head.
+    pub async fn catch_up(&self, ledger: &mut Ledger) -> Result<(), Failure> {
+        self.read_leaves(ledger, |_, _| {}).await
+    }
+
+    /// Like [`Client::catch_up`]. `observe` sees each new event, with the ledger that contains it.
+    async fn read_leaves(
+        &self,
+        ledger: &mut Ledger,
+        mut observe: impl FnMut(&Ledger, &Event),
+    ) -> Result<(), Failure> {
+        let client = self.for_call().await?;
+        let head = client.fresh_head().await?;
+        loop {
+            let first = ledger.size();
+            let mut tail = Tail::new(&client.nodes, first);
+            let mut meter = Meter::new("counted", first, head.size, client.reporter());
+            while ledger.size() < head.size {
+                let (position, until) = (ledger.size(), Monotonic::now().plus(client.deadline()));
+                let leaf = tail.next(until).await?.ok_or_else(|| {
+                    Failure::new(
+                        ExitCode::Unavailable,
+                        format!("no node has sent leaf {position} in time"),
+                    )
+                    .hint("check the nodes with redlatch status, then try again")
+                })?;
+                let event = ledger.take(&leaf.leaf).map_err(|fault| {
+                    Failure::new(
+                        ExitCode::Error,
+                        format!("cannot read leaf {position}: {fault}"),
+                    )
+                    .hint("install the version that the nodes run")
+                })?;
+                observe(ledger, &event);
+                meter.show(ledger.size());
+            }
+            if ledger.state.head().root == head.root {
+                return Ok(());
+            }
+            *ledger = Ledger::default();
+            if first == 0 {
+                client.nodes.prefer_next_node();
+                return Err(unproven("the signed head covers other leaves"));
+            }
+        }
+    }
+
+    /// A head above every leaf so far. The nodes' signatures suffice, because a demotion must not wait for witnesses.
+    async fn fresh_head(&self) -> Result<Verified, Failure> {
+        let size = self.signed_status().await?.record().tree_size;
+        let last = At::Position(size.saturating_sub(1));
+        let receipt = self
+            .nodes
+            .receipt_for(last, RequiredSigners::Nodes, self.left())
+            .await?;
+        let receipt = Receipt::parse(receipt.as_bytes()).map_err(unproven)?;
+        let policy = self
+            .rosters()
+            .policy(&read_policy(self.policy_file())?)
+            .map_err(unproven)?;
+        let head = verify_for(&receipt, &policy, RequiredSigners::Nodes).map_err(unproven)?;
+        let is_fresh = head.size >= size && head.origin.history >= self.history();
+        is_fresh
+            .then_some(head)
+            .ok_or_else(|| unproven("a node has sent an old head"))
+    }
+}
+
+fn unproven(fault: impl std::fmt::Display) -> Failure {
+    Failure::new(ExitCode::Error, format!("cannot prove the leaves of the journal: {fault}"))
+        .hint("run redlatch trust-policy update and try again; if it stays, show this message to the operators of the nodes")
+}

@@ -1,0 +1,352 @@
+//! The evidence rule, as people write it for `redlatch propose evidence`.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use redlatch_journal::evidence::{Shortfall, percent, shortfall, upper_bound_ppm};
+use redlatch_types::limits::RUN_PARTIES_MAX;
+use redlatch_types::records::{
+    ActionPayload, ActorKind, CaseCountsV1, CaseRole, EvidenceRuleV1, MetricSpecV1, ReleaseTermsV1,
+    Tier,
+};
+use redlatch_types::{Name, SubjectId};
+
+use crate::client::Client;
+use crate::client::request::Content;
+use crate::evidence::lack_of_runners;
+use crate::failure::{Failure, usage};
+use crate::in_force::InForce;
+
+/// Changes to the rule in force, or to the default rule. An absent value stays as it is.
+#[derive(Clone, Debug, Default)]
+pub struct Evidence {
+    /// The runners that measure. If empty, a rule that lacks runners gets all enrolled ones.
+    pub runners: Vec<SubjectId>,
+    /// The reviewers that are measured.
+    pub reviewers: Option<Vec<SubjectId>>,
+    /// Whether they seal a verdict on each landing that persons decide.
+    pub hide_verdicts: Option<bool>,
+    /// The numbers for one role.
+    pub spec: Spec,
+    /// How many actions a grant allows after it has risen.
+    pub canary: Option<u64>,
+    /// How long these must stand, in seconds.
+    pub canary_wait: Option<u64>,
+    /// How long a higher mode waits, in seconds.
+    pub mode_delay: Option<u64>,
+    /// Briefs of releases to add, or to replace by name.
+    pub releases: Vec<PathBuf>,
+    /// Releases to remove.
+    pub dropped_releases: Vec<Name>,
+    /// The release that a higher mode needs, or that it needs none.
+    pub mode_release: Option<Option<Name>>,
+}
+
+/// Changes to the numbers that agents or reviewers must reach.
+#[derive(Clone, Debug, Default)]
+pub struct Spec {
+    /// Default: agents.
+    pub role: Option<CaseRole>,
+    /// Fewest cases.
+    pub cases: Option<u64>,
+    /// Fewest approvals. For agents it follows `cases`.
+    pub approvals: Option<u64>,
+    /// Fewest cases of high risk.
+    pub high_risk: Option<u64>,
+    /// The limit for the upper bound, in parts per million.
+    pub error_bound_ppm: Option<u64>,
+    /// How long an effect must stand before it is a case, in seconds.
+    pub reversal_window: Option<u64>,
+    /// How long a measurement counts, in seconds.
+    pub valid_for: Option<u64>,
+}
+
+impl Evidence {
+    pub(super) fn content(&self) -> Content {
+        let spec = &self.spec;
+        let reviewers = self
+            .reviewers
+            .as_ref()
+            .map(|it| Vec::from_iter(it.iter().map(SubjectId::as_str)).join(" "));
+        Content::of("propose evidence")
+            .texts("runners", &self.runners)
+            .texts("reviewers", reviewers)
+            .texts("hide_verdicts", self.hide_verdicts)
+            .texts("role", spec.role)
+            .texts("cases", spec.cases)
+            .texts("approvals", spec.approvals)
+            .texts("high_risk", spec.high_risk)
+            .texts("error_bound", spec.error_bound_ppm)
+            .texts("reversal_window", spec.reversal_window)
+            .texts("valid_for", spec.valid_for)
+            .texts("canary", self.canary)
+            .texts("canary_wait", self.canary_wait)
+            .texts("mode_delay", self.mode_delay)
+            .files("releases", &self.releases)
+            .texts("dropped_releases", &self.dropped_releases)
+            .texts(
+                "mode_release",
+                self.mode_release
+                    .as_ref()
+                    .map(|it| it.as_ref().map_or("", Name::as_str)),
+            )
+    }
+
+    pub(super) async fn payload(
+        &self,
+        client: &Client,
+        in_force: &InForce,
+    ) -> Result<ActionPayload, Failure> {
+        let mut releases = Vec::new();
+        for brief in &self.releases {
+            releases.push(client.release_terms(brief).await?);
+        }
+        let rule = self.rule(in_force, releases)?;
+        for text in warnings(in_force, &rule) {
+            client.reporter().notice(format!("warning: {text}"));
+        }
+        Ok(ActionPayload::EvidenceChange(Some(Box::new(rule))))
+    }
+
+    fn rule(
+        &self,
+        in_force: &InForce,
+        releases: Vec<ReleaseTermsV1>,
+    ) -> Result<EvidenceRuleV1, Failure> {
+        let mut rule = in_force
+            .evidence_rule()
+            .cloned()
+            .unwrap_or_else(|| EvidenceRuleV1::new(Vec::new()));
+        let [runners, agents] =
+            [ActorKind::Runner, ActorKind::Agent].map(|it| enrolled(in_force, it));
+        rule.runners.retain(|it| runners.contains(it));
+        rule.reviewers.retain(|it| agents.contains(it));
+        if !self.runners.is_empty() {
+            rule.runners.clone_from(&self.runners);
+        } else if lack_of_runners(in_force, &rule).is_some() {
+            rule.runners = runners.into_iter().take(RUN_PARTIES_MAX).collect();
+        }
+        rule.reviewers = self.reviewers.clone().unwrap_or(rule.reviewers);
+        rule.hides_verdicts = self
+            .hide_verdicts
+            .unwrap_or(rule.hides_verdicts && !rule.reviewers.is_empty());
+        self.spec.apply(&mut rule);
+        rule.canary_actions = self.canary.unwrap_or(rule.canary_actions);
+        rule.canary_seconds = self.canary_wait.unwrap_or(rule.canary_seconds);
+        rule.mode_delay_seconds = self.mode_delay.unwrap_or(rule.mode_delay_seconds);
+        rule.mode_release_optional = self
+            .mode_release
+            .clone()
+            .unwrap_or(rule.mode_release_optional);
+        if let Some(name) = self
+            .dropped_releases
+            .iter()
+            .find(|name| rule.releases.iter().all(|it| it.name != **name))
+        {
+            return Err(usage(&format!("the evidence rule has no release {name}"))
+                .hint("redlatch autonomy shows the rule"));
+        }
+        rule.releases.retain(|old| {
+            !self.dropped_releases.contains(&old.name)
+                && releases.iter().all(|it| it.name != old.name)
+        });
+        rule.releases.extend(releases);
+        rule.releases.sort_by(|a, b| a.name.cmp(&b.name));
+        check(&rule, in_force).map(|()| rule)
+    }
+}
+
+impl Spec {
+    fn apply(&self, rule: &mut EvidenceRuleV1) {
+        let (spec, approvals) = match self.role {
+            Some(CaseRole::Reviewer) => (&mut rule.reviewer_spec, self.approvals),
+            _ => (&mut rule.agent_spec, self.approvals.or(self.cases)),
+        };
+        *spec = MetricSpecV1 {
+            cases_min: self.cases.unwrap_or(spec.cases_min),
+            approvals_min: approvals.unwrap_or(spec.approvals_min),
+            high_risk_min: self.high_risk.unwrap_or(spec.high_risk_min),
+            error_ppm_max: self.error_bound_ppm.unwrap_or(spec.error_ppm_max),
+            reversal_seconds: self.reversal_window.unwrap_or(spec.reversal_seconds),
+            valid_seconds: self.valid_for.unwrap_or(spec.valid_seconds),
+        };
+    }
+}
+
+pub(super) fn removal(in_force: &InForce) -> Result<ActionPayload, Failure> {
+    let rule = in_force.evidence_rule();
+    rule.map(|_| ActionPayload::EvidenceChange(None))
+        .ok_or_else(|| usage("the constitution has no evidence rule"))
+}
+
+fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
+    let subjects = in_force
+        .subjects
+        .iter()
+        .filter(|it| it.actor_kind == kind && it.revoked_at_optional.is_none());
+    subjects.map(|it| it.subject_id.clone()).collect()
+}
+
+/// Refuses a rule that the journal would refuse without naming the reason, or that hides the verdicts of no reviewer.
+fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
+    rule.validate().map_err(|fault| {
+        usage(&format!("invalid evidence rule: {fault}"))
+            .hint("redlatch help propose evidence lists the options")
+    })?;
+    let of_releases = rule
+        .releases
+        .iter()
+        .map(|it| (format!("release {}", it.name), &it.runners, &it.reviewers));
+    for (part, runners, reviewers) in of_releases.chain([(
+        "the evidence rule".to_owned(),
+        &rule.runners,
+        &rule.reviewers,
+    )]) {
+        for (names, kind) in [(runners, ActorKind::Runner), (reviewers, ActorKind::Agent)] {
+            if let Some(name) = names
+                .iter()
+                .find(|it| !enrolled(in_force, kind).contains(it))
+            {
+                return Err(
+                    usage(&format!("{part} lists {name}, which is no enrolled {kind}"))
+                        .hint("redlatch governance lists the subjects"),
+                );
+            }
+        }
+    }
+    if rule.hides_verdicts && rule.reviewers.is_empty() {
+        return Err(
+            usage("no reviewer is measured, so there are no verdicts to hide")
+                .hint("add --reviewer NAME"),
+        );
+    }
+    match in_force.evidence_rule() == Some(rule) {
+        true => {
+            Err(usage("this evidence rule is in force already").hint("redlatch autonomy shows it"))
+        }
+        false => Ok(()),
+    }
+}
+
+/// The consequences of a rule that its proposer may not expect.
+fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
+    let mut texts = Vec::from_iter(lack_of_runners(in_force, rule));
+    for &role in CaseRole::ALL {
+        let (old, spec) = (
+            in_force.evidence_rule().map(|it| it.spec(role)),
+            rule.spec(role),
+        );
+        if old == Some(spec) {
+            continue;
+        }
+        texts.extend(old.map(|_| {
+            format!("the cases of every {role} begin again, because their numbers change")
+        }));
+        let fewest = CaseCountsV1 {
+            cases: spec.cases_min,
+            approvals: spec.approvals_min,
+            high_risk: spec.high_risk_min,
+            ..CaseCountsV1::default()
+        };
+        if let [Shortfall::Cases(more) | Shortfall::Approvals(more)] =
+            shortfall(spec, role, &fewest)[..]
+        {
+            let (trials, limit) = (fewest.trials(role), percent(spec.error_ppm_max));
+            let bound = percent(upper_bound_ppm(0, trials));
+            texts.push(format!("a bound below {limit} needs {} approvals without an error; {trials} reach only {bound}: see --error-bound", trials + more));
+        }
+        let alone = in_force
+            .grants
+            .iter()
+            .filter(|(it, _)| role == CaseRole::Agent && it.max_tier >= Tier::A3);
+        texts.extend(alone.map(|(it, _)| {
+            format!("{} keeps {} without cases: an early error demotes it, and it needs cases to be renewed or restored", it.subject_id, it.max_tier)
+        }));
+    }
+    texts
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::{genesis_of_init, id, new_subject};
+    use redlatch_types::records::ClientIdentityV1;
+
+    use super::*;
+
+    fn with_runners(names: &[&str], rule: Option<&EvidenceRuleV1>) -> InForce {
+        let mut rules = InForce::of_genesis(genesis_of_init()).expect("a mode");
+        rules
+            .subjects
+            .retain(|it| it.actor_kind != ActorKind::Runner);
+        rules
+            .subjects
+            .extend(names.iter().map(|it| ClientIdentityV1 {
+                actor_kind: ActorKind::Runner,
+                ..new_subject(it, 90)
+            }));
+        rules.constitution.evidence_optional = rule.cloned().map(Box::new);
+        rules
+    }
+
+    fn changed(
+        rules: &InForce,
+        change: impl FnOnce(&mut Evidence),
+    ) -> Result<EvidenceRuleV1, String> {
+        let mut evidence = Evidence::default();
+        change(&mut evidence);
+        evidence.rule(rules, Vec::new()).map_err(|it| it.text)
+    }
+
+    #[test]
+    fn takes_new_runners_only_while_the_rule_lacks_runners() {
+        let rules = with_runners(&["r1"], None);
+        let first = changed(&rules, |_| {}).expect("valid");
+        assert_eq!(first, EvidenceRuleV1::new(vec![id("r1")]));
+        assert!(warnings(&rules, &first)[0].contains("two runners"));
+        let second = changed(&with_runners(&["r1", "r2"], Some(&first)), |_| {}).expect("valid");
+        assert_eq!(second.runners, [id("r1"), id("r2")]);
+        let rules = with_runners(&["r1", "r2", "r3"], Some(&second));
+        let third = changed(&rules, |it| it.canary = Some(9)).expect("valid");
+        assert_eq!(
+            third,
+            EvidenceRuleV1 {
+                canary_actions: 9,
+                ..second
+            }
+        );
+        assert_eq!(warnings(&rules, &third), [""; 0]);
+    }
+
+    #[test]
+    fn warns_that_new_numbers_restart_the_cases_and_that_the_bound_needs_more() {
+        let rules = with_runners(&["r1", "r2"], Some(&EvidenceRuleV1::new(Vec::new())));
+        let rule = changed(&rules, |it| it.spec.cases = Some(5)).expect("valid");
+        assert_eq!(
+            (rule.agent_spec.approvals_min, &rule.reviewer_spec),
+            (5, &MetricSpecV1::REVIEWER)
+        );
+        let warnings = warnings(&rules, &rule).join("\n");
+        for part in [
+            "every agent begin again",
+            "needs 59 approvals",
+            "5 reach only 45.072%",
+            "keeps A3 without cases",
+        ] {
+            assert!(warnings.contains(part), "{warnings}");
+        }
+    }
+
+    #[test]
+    fn names_what_is_wrong_with_a_rule() {
+        let rules = with_runners(&["r1"], Some(&EvidenceRuleV1::new(vec![id("r1")])));
+        let fault = |change: fn(&mut Evidence)| changed(&rules, change).expect_err("invalid");
+        assert!(fault(|_| {}).contains("in force already"));
+        assert!(fault(|it| it.spec.approvals = Some(0)).contains("at least 1 approval"));
+        assert!(
+            fault(|it| it.runners = vec![id("agent")])
+                .contains("agent, which is no enrolled runner")
+        );
+        assert!(fault(|it| it.hide_verdicts = Some(true)).contains("no reviewer"));
+        assert!(fault(|it| it.dropped_releases = vec![id("shop")]).contains("no release shop"));
+    }
+}

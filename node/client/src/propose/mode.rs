@@ -1,0 +1,89 @@
+//! Activates a mode. Under an evidence rule, a higher mode waits for its delay.
+
+use std::path::PathBuf;
+
+use redlatch_link::file;
+use redlatch_types::records::{ActionClass, ActionPayload, Mode, ModePayload};
+use redlatch_types::time::rfc3339;
+use redlatch_types::{Canonical, Digest};
+
+use super::grants::{MEASURED, WAY_BACK, justifying};
+use crate::client::Client;
+use crate::failure::{Failure, usage};
+use crate::in_force::InForce;
+
+/// Added to a delay, because the state time of an idle journal is up to a minute behind at the freeze.
+const SLACK_MS: u64 = 2 * 60 * 1_000;
+
+pub(super) fn activation(
+    mode: Mode,
+    evidence: &[PathBuf],
+    rollback_plan: Option<&PathBuf>,
+    in_force: &InForce,
+) -> Result<ActionPayload, Failure> {
+    let needs_files = mode > in_force.epoch.active_mode && in_force.evidence_rule().is_none();
+    if mode == in_force.epoch.active_mode && evidence.is_empty() {
+        return Err(usage(&format!("{mode} is in force already")));
+    }
+    let mut digests = evidence
+        .iter()
+        .map(|it| file::digest_file(it))
+        .collect::<Result<Vec<Digest>, _>>()?;
+    digests.sort();
+    Ok(ActionPayload::ModeActivate(ModePayload {
+        mode,
+        activates_at: 0,
+        gate_receipts_digest: match digests.is_empty() {
+            true => justifying("--evidence", None, (!needs_files).then_some(MEASURED))?,
+            false => Digest::of(&digests.to_canonical()),
+        },
+        rollback_plan_digest: justifying(
+            "--rollback-plan",
+            rollback_plan,
+            (!needs_files).then_some(WAY_BACK),
+        )?,
+    }))
+}
+
+/// Lets a higher mode wait from state time `now` on. Returns for how many seconds.
+pub(super) fn delay(payload: &mut ActionPayload, in_force: &InForce, now: u64) -> u64 {
+    let seconds = in_force
+        .evidence_rule()
+        .map_or(0, |it| it.mode_delay_seconds);
+    match payload {
+        ActionPayload::ModeActivate(it) if seconds > 0 && it.mode > in_force.epoch.active_mode => {
+            let wait_ms = seconds.saturating_mul(1_000).saturating_add(SLACK_MS);
+            it.activates_at = now.saturating_add(wait_ms);
+            wait_ms / 1_000
+        }
+        _ => 0,
+    }
+}
+
+/// Says when a proposed mode would begin, and which delayed mode a change would void.
+pub(super) async fn report_delays(client: &Client, payload: &ActionPayload, in_force: &InForce) {
+    if in_force.evidence_rule().is_none() || payload.class().is_external() {
+        return;
+    }
+    if let ActionPayload::ModeActivate(it) = payload
+        && it.activates_at > 0
+    {
+        client.reporter().notice(format!(
+            "once it is decided, {} begins at {}",
+            it.mode,
+            rfc3339(it.activates_at)
+        ));
+    }
+    let live = client
+        .nodes
+        .intents(client.left())
+        .await
+        .unwrap_or_default()
+        .intents;
+    if live
+        .iter()
+        .any(|it| it.action == ActionClass::ModeActivate.word() && it.stage == "committed")
+    {
+        client.reporter().notice("warning: this change would void a mode that waits for its delay: see redlatch autonomy");
+    }
+}
