@@ -1,7 +1,9 @@
 //! Named checks with real runners: from `redlatch dev --repo` to a landing, races, outages, stops and missions.
 
+mod autonomy;
 mod blocks;
 mod door;
+mod releases;
 mod runs;
 
 use std::io::Write;
@@ -181,7 +183,8 @@ impl Runner {
             .join(format!("clients/{name}/client.toml"));
         let text = std::fs::read_to_string(&client).expect("a client");
         let mut config: toml::Table = text.parse().expect("TOML");
-        config.retain(|key, _| ["genesis", "policy", "signing_key", "nodes", "tls"].contains(&key));
+        let kept = "genesis policy signing_key nodes sentinel tls";
+        config.retain(|key, _| kept.split(' ').any(|it| it == key));
         let (file, port) = (client.with_file_name("service.toml"), free_port());
         std::fs::write(&file, config.to_string() + section).expect("writable");
         std::fs::create_dir_all(organism.path("signals")).expect("writable");

@@ -8,6 +8,7 @@ use redlatch_client::answer::{Advice, Approved, Declined};
 use redlatch_client::approve;
 use redlatch_client::approve::decline::{self, what_follows};
 use redlatch_client::approve::person::Question;
+use redlatch_client::call::call_of;
 use redlatch_client::call::preview::InputPreview;
 use redlatch_client::{Client, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
@@ -99,12 +100,13 @@ pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
     common.print(&declined.await?, declined_text)
 }
 
-/// Shows what belongs to a guarded call.  Does nothing for another intent.
+/// Shows what belongs to a guarded call or a promotion. Does nothing for another intent.
 async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure> {
     let intent = approve::fetch_intent(&client.for_call().await?, intent).await?;
-    let Some(payload) = intent.payload.call() else {
+    let Some(payload) = &call_of(&intent) else {
         return Ok(());
     };
+    let is_promotion = intent.promoted_manifest().is_some();
     match client
         .call_preview(payload, &intent.proposer_subject_id)
         .await
@@ -115,6 +117,12 @@ async fn show_call(client: &Client, intent: IntentDigest) -> Result<(), Failure>
             for (input, content) in payload.call.inputs.iter().zip(&preview.inputs) {
                 let name = escape::value(input.name.as_str());
                 match content {
+                    InputPreview::Text(text) if is_promotion => {
+                        show(format!("The rollback plan {name}"), text)
+                    }
+                    // The summary lists the other files.
+                    InputPreview::Unreadable(_)
+                        if is_promotion && Some(input) != payload.call.inputs.last() => {}
                     InputPreview::Text(text) => show(format!("The input {name}"), text),
                     InputPreview::Output(text) => {
                         show(format!("The output of the call that made {name}"), text)

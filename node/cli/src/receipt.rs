@@ -17,7 +17,7 @@ const INVALID: u8 = 1;
 const POLICY_NOT_MET: u8 = 3;
 
 /// Printed below every valid receipt.
-const HISTORY_ONLY: &str =
+pub(crate) const HISTORY_ONLY: &str =
     "This proves history only. To see whether anything is stopped now, run redlatch status.\n";
 
 #[derive(Subcommand)]
@@ -85,13 +85,16 @@ pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
         }
         ReceiptCommand::Verify { receipt, policy } => match receipt::verify(receipt, policy)? {
             Ok(valid) => common.print(&valid, text),
-            Err(Rejection::Invalid(reason)) => reject(reason, INVALID, common.output),
-            Err(Rejection::PolicyNotMet(reason)) => reject(reason, POLICY_NOT_MET, common.output),
+            Err(rejection) => reject(rejection, common.output),
         },
     }
 }
 
-fn reject(reason: String, code: u8, format: Format) -> Done {
+pub(crate) fn reject(rejection: Rejection, format: Format) -> Done {
+    let (reason, code) = match rejection {
+        Rejection::Invalid(reason) => (reason, INVALID),
+        Rejection::PolicyNotMet(reason) => (reason, POLICY_NOT_MET),
+    };
     match format {
         Format::Json => {
             let answer = Invalid {

@@ -6,7 +6,7 @@
 //!
 //! The client keeps nothing. An interrupted wait withdraws nothing, and the intent's digest is enough to continue it.
 
-mod effector;
+pub(crate) mod effector;
 pub mod preview;
 
 use std::path::PathBuf;
@@ -34,6 +34,8 @@ use crate::in_force::InForce;
 use crate::intent;
 use crate::propose::{Terms, waiting_intent};
 use effector::Effector;
+
+pub use redlatch_gate::rules::binding::call_of;
 
 /// The pause between two looks at a call grows from the first to the second.
 const POLL_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
@@ -365,7 +367,10 @@ async fn stage(
 }
 
 /// What has happened to a call, by a node that is not behind.
-async fn current_report(client: &Client, intent: IntentDigest) -> Result<IntentReport, Failure> {
+pub(crate) async fn current_report(
+    client: &Client,
+    intent: IntentDigest,
+) -> Result<IntentReport, Failure> {
     let look = async || {
         let client = client.for_call().await?;
         // The node that answers has caught up, and gets the next questions.
@@ -380,7 +385,7 @@ async fn current_report(client: &Client, intent: IntentDigest) -> Result<IntentR
 }
 
 /// How far a call is. An outcome counts only with its proof.
-fn called(report: &IntentReport) -> Called {
+pub(crate) fn called(report: &IntentReport) -> Called {
     let mut called = Called {
         intent: report.intent.clone(),
         state: report.state.clone(),
@@ -433,9 +438,7 @@ async fn finish(
 ) -> Result<Called, Unsuccessful<Called>> {
     let client = &client.for_call().await?;
     let frozen = fetch_intent(client, intent).await?;
-    let realm = &frozen
-        .payload
-        .call()
+    let realm = &call_of(&frozen)
         .ok_or_else(|| usage("this intent is no call").hint("redlatch intent show describes it"))?
         .swap
         .resource

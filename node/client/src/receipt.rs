@@ -70,11 +70,17 @@ impl Client {
 /// [`Failure`] if a file cannot be read, or if the policy is not valid. The inner error rejects the receipt.
 pub fn verify(receipt: &Path, policy: &Path) -> Result<Result<Valid, Rejection>, Failure> {
     let policy = read_policy(policy)?;
-    let bytes = read_named(receipt)?;
-    let invalid = |error| Rejection::Invalid(format!("invalid receipt: {error}"));
-    let text = text::decode(&bytes).map_err(invalid);
-    let verdict = text.and_then(|text| judge(&tidied(&text), &policy));
+    let verdict = judge_bytes(&read_named(receipt)?, &policy);
     Ok(verdict.map(|(verified, event)| valid(&verified, event.as_ref())))
+}
+
+/// Like [`judge`], for the content of a file.
+pub(crate) fn judge_bytes(
+    bytes: &[u8],
+    policy: &Policy,
+) -> Result<(Verified, Option<Event>), Rejection> {
+    let invalid = |error| Rejection::Invalid(format!("invalid receipt: {error}"));
+    judge(&tidied(&text::decode(bytes).map_err(invalid)?), policy)
 }
 
 fn valid(verified: &Verified, event: Option<&Event>) -> Valid {

@@ -123,6 +123,11 @@ impl EffectorConfig {
                 let about = |what: String| about(format!("action {name}: {what}"));
                 let action =
                     Action::read(definition, path.parent().unwrap_or(&path)).map_err(about)?;
+                if action.definition.release().is_some_and(|it| it != name) {
+                    return Err(about(format!(
+                        "the resource of this release must be releases/{name}"
+                    )));
+                }
                 let name = Name::new(&name).map_err(|it| about(it.to_string()))?;
                 if actions.insert(name, action).is_some() {
                     return Err(about("another file defines it too".to_owned()));
@@ -246,7 +251,7 @@ mod tests {
         .unwrap();
         assert_eq!(
             Vec::from_iter(actions.keys().map(Name::as_str)),
-            ["apply", "plan", "publish", "write-file"]
+            ["app", "apply", "plan", "publish", "write-file"]
         );
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use redlatch_link::json;
 use redlatch_types::IntentDigest;
 use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, CALL_PARAMETERS_MAX};
-use redlatch_types::records::{CALLS, CallV1, Text, is_parameter_name};
+use redlatch_types::records::{CALLS, CallV1, RELEASES, Text, is_parameter_name};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -13,6 +13,8 @@ use serde_json::{Map, Value};
 const SECONDS_MAX: u64 = 24 * 60 * 60;
 /// What a word may contain besides ASCII letters and digits. No shell gives these a meaning.
 const WORD_SIGNS: &str = "._-+/@:=,";
+/// The placeholders of an action that promotes a release.
+const RELEASE_WORDS: [&str; 5] = ["channel", "commit", "files", "manifest", "version"];
 
 /// One table `[actions.NAME]`. docs/guides/calls.md explains each key.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -156,6 +158,11 @@ fn is_variable(name: &str) -> bool {
 }
 
 impl Definition {
+    /// The release that the action promotes. No call reaches such an action.
+    pub(crate) fn release(&self) -> Option<&str> {
+        self.resource.strip_prefix(RELEASES)
+    }
+
     /// Finds the first mistake of the operator.
     pub(crate) fn check(&self) -> Result<(), String> {
         let names = || self.arguments.keys().chain(self.inputs.keys());
@@ -164,10 +171,11 @@ impl Definition {
             .arguments
             .iter()
             .filter_map(|(name, it)| Some((name, it.default.as_ref()?)));
+        let is_known = self.resource.starts_with(CALLS) || self.release().is_some();
         let mistakes = [
             (
-                !self.resource.starts_with(CALLS) || Text::new(&self.resource).is_err(),
-                "`resource` must be a path that begins with calls/, such as calls/npm/app",
+                !is_known || Text::new(&self.resource).is_err(),
+                "`resource` must be a path that begins with calls/ or releases/, such as calls/npm/app",
             ),
             (self.command.is_empty(), "`command` is empty"),
             (
@@ -224,7 +232,18 @@ impl Definition {
     }
 
     fn check_placeholders(&self) -> Result<(), String> {
-        let names = || self.arguments.keys().chain(self.inputs.keys());
+        let mut names = Vec::from_iter(
+            self.arguments
+                .keys()
+                .chain(self.inputs.keys())
+                .map(String::as_str),
+        );
+        if self.release().is_some() {
+            if !names.is_empty() || self.keeps.is_some() || self.tool.is_some() {
+                return Err("a release has no `arguments`, `inputs`, `keeps` or `tool`".to_owned());
+            }
+            names.extend(RELEASE_WORDS);
+        }
         for (index, word) in self
             .command
             .iter()
@@ -233,10 +252,10 @@ impl Definition {
         {
             match placeholder(word) {
                 Some(_) if index == 0 => return Err(format!("{word} must not be the program")),
-                Some(name) if names().all(|it| it != name) => {
+                Some(name) if !names.contains(&name) => {
                     return Err(format!("{word} names no argument or input"));
                 }
-                None if names().any(|it| word.contains(&format!("{{{it}}}"))) => {
+                None if names.iter().any(|it| word.contains(&format!("{{{it}}}"))) => {
                     return Err(format!(
                         "a placeholder must fill a whole word, unlike in {word:?}"
                     ));
@@ -316,6 +335,14 @@ impl Definition {
 
     /// Checks a frozen call. Its proposer may have built it without this effector.
     pub(crate) fn check_call(&self, path: &str, call: &CallV1) -> Result<(), String> {
+        // The journal permits no call on a channel, so this is a promotion, whose words come from its manifest.
+        if self.release().is_some()
+            && path
+                .rsplit_once('/')
+                .is_some_and(|(it, _)| it == self.resource)
+        {
+            return Ok(());
+        }
         if path != self.resource {
             return Err(format!(
                 "the action's resource is {}, and the call names another one",
@@ -437,6 +464,11 @@ mod tests {
         assert_eq!(publish.check_call("calls/npm/app", &call), Ok(()));
         // A grant may name that other resource.
         assert!(publish.check_call("calls/harmless", &call).is_err());
+        let promoter = definition("resource = 'releases/app'\ncommand = ['ls', '{files}']");
+        for path in ["calls/app", "releases/other/stable"] {
+            assert!(promoter.check_call(path, &call).is_err(), "{path}");
+        }
+        assert!(publish.check_call("releases/app/stable", &call).is_err());
         let changes: [fn(&mut CallV1); 4] = [
             |it| it.arguments[1].value = Text::lossy("--force"),
             |it| drop(it.arguments.remove(0)),
@@ -459,6 +491,7 @@ mod tests {
         for (old, new, reason) in [
             ("\"{tag}\"", "\"--tag={tag}\"", "whole word"),
             ("\"publish\"", "\"{version}\"", "must not be the program"),
+            ("calls/npm/app", "releases/app", "a release has no"),
             ("{tag}", "{tags}", "names no argument"),
             ("package.tgz", "../key", "plain names"),
             ("default = \"next\"", "default = \"beta\"", "its `default`"),

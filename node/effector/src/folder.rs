@@ -7,7 +7,7 @@
 
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::world;
@@ -16,6 +16,7 @@ use redlatch_types::{Digest, IntentDigest, SubjectId};
 use tempfile::TempDir;
 
 use crate::actions::to_text;
+use crate::artifacts::Artifacts;
 
 /// How long inputs and results stay.
 const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
@@ -26,12 +27,24 @@ const FILE_BYTES_MIN: u64 = 256 << 10;
 #[derive(Clone)]
 pub(crate) struct Folder(PathBuf);
 
-fn entries(folder: &Path) -> impl Iterator<Item = DirEntry> + use<> {
+pub(crate) fn entries(folder: &Path) -> impl Iterator<Item = DirEntry> + use<> {
     std::fs::read_dir(folder).into_iter().flatten().flatten()
 }
 
+pub(crate) fn now() -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(world::now_unix_ms())
+}
+
+/// Whether an entry has not changed for [`KEPT`].
+pub(crate) fn is_old(entry: &DirEntry) -> bool {
+    entry
+        .metadata()
+        .and_then(|it| it.modified())
+        .is_ok_and(|it| it + KEPT < now())
+}
+
 /// A file name for a name that may contain a slash.
-fn file_name(name: &str) -> String {
+pub(crate) fn file_name(name: &str) -> String {
     hex::encode(name)
 }
 
@@ -52,6 +65,10 @@ impl Folder {
     /// A new private folder, which is removed when it is dropped.
     pub(crate) fn work(&self) -> Result<TempDir, String> {
         tempfile::tempdir_in(self.0.join("work")).map_err(to_text)
+    }
+
+    pub(crate) fn artifacts(&self) -> Artifacts {
+        Artifacts(self.0.join("artifacts"))
     }
 
     fn inputs(&self, caller: &SubjectId) -> PathBuf {
@@ -140,12 +157,6 @@ impl Folder {
 
     /// Removes what is older than [`KEPT`]. The next call tries again what fails.
     pub(crate) fn remove_old(&self) {
-        let now = UNIX_EPOCH + Duration::from_millis(world::now_unix_ms());
-        let is_old = |it: &DirEntry| {
-            it.metadata()
-                .and_then(|it| it.modified())
-                .is_ok_and(|it| it + KEPT < now)
-        };
         let inputs = entries(&self.0.join("inputs")).flat_map(|it| entries(&it.path()));
         let folders = ["results", "work"]
             .into_iter()

@@ -12,6 +12,7 @@
 #![forbid(unsafe_code)]
 
 mod actions;
+mod artifacts;
 mod definition;
 mod folder;
 mod listener;

@@ -1,5 +1,7 @@
 //! Answers agents and persons. Nothing here starts a program.
 
+mod releases;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -9,13 +11,14 @@ use redlatch_link::transport::{Credentials, Routes, caller};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
+use redlatch_proto::v1::artifacts_server::ArtifactsServer;
 use redlatch_proto::v1::effector_server::{Effector, EffectorServer};
 use redlatch_types::in_force::AdmittedV1;
 use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, COMMAND_BYTES_MAX};
 use redlatch_types::records::{
-    ActorKind, CallArgumentV1, CallInputV1, CallV1, ClientIdentityV1, Text,
+    ActorKind, CallArgumentV1, CallInputV1, CallV1, ClientIdentityV1, ManifestV1, Text,
 };
-use redlatch_types::{Canonical, Digest, IntentDigest, Name};
+use redlatch_types::{Canonical, Digest, IntentDigest, Name, SubjectId};
 use tonic::{Request, Response, Status};
 
 use crate::actions::Action;
@@ -25,7 +28,7 @@ use crate::programs::Host;
 /// The effector answers no caller if it has not heard for this long who is enrolled.
 const SUBJECTS_AGE_MAX: Duration = Duration::from_secs(30);
 
-/// The subjects that may act in the realm, and when a majority of the nodes has listed them.
+/// The enrolled subjects, and when a majority of the nodes has listed them.
 type Listed = Option<(Vec<ClientIdentityV1>, Monotonic)>;
 
 #[derive(Clone)]
@@ -33,6 +36,7 @@ pub(crate) struct Listener {
     host: Host,
     realm: Name,
     subjects: Arc<RwLock<Listed>>,
+    candidates: Arc<RwLock<Vec<ManifestV1>>>,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -51,6 +55,7 @@ impl Listener {
             host,
             realm,
             subjects: Arc::default(),
+            candidates: Arc::default(),
         }
     }
 
@@ -58,21 +63,31 @@ impl Listener {
         let bytes_max = usize::try_from(CALL_INPUT_BYTES_MAX).unwrap_or(0) + COMMAND_BYTES_MAX;
         Routes::new()
             .service(EffectorServer::new(self.clone()).max_decoding_message_size(bytes_max))
+            .service(ArtifactsServer::new(self.clone()))
     }
 
     /// Takes the enrolled subjects, for handshakes and for calls.
-    pub(crate) fn learn(&self, mut subjects: Vec<ClientIdentityV1>, credentials: &Credentials) {
+    pub(crate) fn learn(&self, subjects: Vec<ClientIdentityV1>, credentials: &Credentials) {
         credentials
             .directory()
             .learn_subjects(AdmittedV1::of_all(&subjects));
-        subjects.retain(|it| it.scopes.contains(&self.realm));
         *self
             .subjects
             .write()
             .unwrap_or_else(PoisonError::into_inner) = Some((subjects, Monotonic::now()));
     }
 
+    /// The caller, if it may act in the realm.
     fn caller<T>(&self, request: &Request<T>) -> Result<ClientIdentityV1, Status> {
+        self.caller_or(request, |_| false)
+    }
+
+    /// Like [`Listener::caller`], but also accepts some other enrolled subjects.
+    fn caller_or<T>(
+        &self,
+        request: &Request<T>,
+        is_guest: impl Fn(&SubjectId) -> bool,
+    ) -> Result<ClientIdentityV1, Status> {
         let (peer, listed) = (
             caller(request)?,
             self.subjects.read().unwrap_or_else(PoisonError::into_inner),
@@ -87,6 +102,8 @@ impl Listener {
         let found = subjects.iter().find(|it| {
             it.subject_id.as_str() == peer.name.as_str()
                 && Role::of_subject(it.actor_kind) == peer.role
+                && (it.scopes.contains(&self.realm) && peer.role != Role::Runner
+                    || is_guest(&it.subject_id))
         });
         found.cloned().ok_or_else(|| {
             NoAnswer::Denied.status(format!(
@@ -186,6 +203,11 @@ impl Host {
     ) -> Result<v1::StageResponse, Status> {
         let (name, action) = self.action(&request.action)?;
         let (definition, given) = (&action.definition, &request.arguments);
+        if definition.release().is_some() {
+            return Err(invalid(format!(
+                "only redlatch release new uses the action {name}"
+            )));
+        }
         let values = definition
             .values(given.iter().map(|it| (it.name.as_str(), it.text.as_str())))
             .map_err(invalid)?;
@@ -235,7 +257,11 @@ fn listed((name, Action { definition, .. }): (Name, Action)) -> v1::EffectorActi
 impl Effector for Listener {
     async fn actions(&self, request: Request<v1::ActionsRequest>) -> Answer<v1::ActionsResponse> {
         self.caller(&request)?;
-        let actions = self.host.all_actions()?.into_iter().map(listed).collect();
+        let all = self.host.all_actions()?.into_iter();
+        let actions = all
+            .filter(|(_, it)| it.definition.release().is_none())
+            .map(listed)
+            .collect();
         Ok(Response::new(v1::ActionsResponse { actions }))
     }
 

@@ -213,15 +213,16 @@ impl Workplace {
     }
 }
 
+/// Logs a reason. The journal keeps the returned text, so that names no file of this host.
+fn hidden(reason: String) -> String {
+    note(&format!("redlatch: {reason}"));
+    "the effector cannot read or write its files; its log says why".to_owned()
+}
+
 impl Host {
     /// Compares a call with the current definition, and copies its inputs. Hashes exactly the bytes that it copies.
     async fn workplace(&self, job: &Job) -> Result<Workplace, String> {
         let call = &job.payload.call;
-        // The journal keeps the reason of a failure, so it names no file of this host.
-        let hidden = |reason: String| {
-            note(&format!("redlatch: {reason}"));
-            "the effector cannot read or write its files; its log says why".to_owned()
-        };
         let action = self.config.actions().map_err(hidden)?.remove(&call.action);
         let action = action
             .filter(|it| it.digest() == call.definition_digest)
@@ -239,6 +240,9 @@ impl Host {
                 format!("{{{}}}", argument.name),
                 argument.value.as_str().into(),
             );
+        }
+        if workplace.definition.release().is_some() {
+            self.copy_release(job, &mut workplace).await?;
         }
         for ((name, defined), frozen) in workplace.definition.inputs.iter().zip(&call.inputs) {
             let path = workplace.home.join(&defined.file);
@@ -269,6 +273,25 @@ impl Host {
                 .map_err(hidden)?;
         }
         Ok(workplace)
+    }
+
+    /// Gives a promotion its own copies of the manifest's files, and hashes these.
+    async fn copy_release(&self, job: &Job, workplace: &mut Workplace) -> Result<(), String> {
+        let folder = workplace.home.join("files");
+        workplace
+            .words
+            .insert("{files}".to_owned(), folder.clone().into());
+        let (store, files) = (self.folder.artifacts(), job.payload.call.inputs.clone());
+        world::blocking(move || {
+            files
+                .iter()
+                .try_for_each(|it| match store.copy(it, &folder) {
+                    Ok(true) => Ok(()),
+                    Ok(false) => Err(format!("{} is gone, or differs from the manifest", it.name)),
+                    Err(error) => Err(hidden(to_text(error))),
+                })
+        })
+        .await
     }
 
     /// Keeps the output, and the file that the definition names.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
-use redlatch_gate::effector::{carry_out, open_calls};
+use redlatch_gate::effector::{candidates, carry_out, open_calls};
 use redlatch_gate::state::GateState;
 use redlatch_gate::{GateError, gate_config_error};
 use redlatch_hooks::service::{LoadedGate, RETRY_PAUSE, Shell};
@@ -165,16 +165,24 @@ impl Round<'_> {
                 let _ = self.due.unbounded_send(intent);
             }
         }
-        if self
-            .subjects_asked
-            .is_none_or(|it| it.elapsed() >= SUBJECTS_INTERVAL)
+        if is_reloaded
+            || self
+                .subjects_asked
+                .is_none_or(|it| it.elapsed() >= SUBJECTS_INTERVAL)
         {
             self.listener
                 .learn(loaded.subjects().await?, &self.credentials);
             self.subjects_asked = Some(Monotonic::now());
-            if let Err(mistake) = calls.host.config.actions() {
-                return Err(usage(mistake).into());
+            let actions = calls.host.config.actions().map_err(usage)?;
+            let manifests = match actions.values().any(|it| it.definition.release().is_some()) {
+                true => candidates(&loaded.gate).await?,
+                false => Vec::new(),
+            };
+            if is_reloaded {
+                let needed = Vec::from_iter(manifests.iter().flat_map(|it| it.file_digests()));
+                calls.host.folder.artifacts().remove_old(&needed);
             }
+            self.listener.learn_candidates(manifests);
         }
         open.foreign.retain(|it| !earlier.contains(it));
         match open.foreign.first() {
@@ -209,7 +217,7 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
     let socket = transport::Listener::bind(
         config.listen,
         &credentials,
-        &[Role::Client, Role::Operator],
+        &[Role::Client, Role::Operator, Role::Runner],
         limits,
     )
     .await?;

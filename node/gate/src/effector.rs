@@ -11,13 +11,15 @@
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
+use redlatch_journal::evidence::Candidate;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1;
 use redlatch_service::failpoint;
 use redlatch_service::store::Store;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    CallPayload, CallResultV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind,
+    CallPayload, CallResultV1, EffectClaimV1, EffectOutcomeV1, ManifestV1, OutcomeKind,
     SovereignActionIntentV1, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, SubjectId};
@@ -156,7 +158,8 @@ pub async fn open_calls(
         due,
         foreign: Vec::new(),
     };
-    for call in gate.work(false, Vec::new()).await?.calls {
+    let work = gate.work(false, Vec::new()).await?;
+    for call in work.calls.into_iter().chain(work.promotions) {
         let digest = call.intent_digest[..]
             .try_into()
             .map_err(|_| Refusal::UnknownIntent)?;
@@ -189,6 +192,29 @@ pub async fn open_calls(
         }
     }
     Ok(open)
+}
+
+/// The manifest of each release's latest candidate, as one node lists them. No promotion depends on this list.
+///
+/// # Errors
+/// [`GateError`] if no node answers.
+pub async fn candidates(gate: &Gate) -> Result<Vec<ManifestV1>, GateError> {
+    let request = v1::EvidenceRequest {
+        with_candidates: true,
+        ..Default::default()
+    };
+    let answer = gate
+        .roster_view
+        .nodes
+        .evidence(request, gate.bounds().deadline)
+        .await?;
+    let read = answer
+        .candidates
+        .iter()
+        .map(|it| Candidate::from_canonical(it).map(|it| it.manifest));
+    Ok(read
+        .collect::<Result<_, _>>()
+        .map_err(|_| Refusal::NotCanonical)?)
 }
 
 /// Takes one call to its reported outcome. The caller runs this at most once at a time for each call.
@@ -248,7 +274,7 @@ async fn begin(
     let job = Job {
         intent: digest,
         proposer: intent.proposer_subject_id.clone(),
-        payload: payload.clone(),
+        payload,
     };
 
     let open = OpenCall {

@@ -9,6 +9,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_link::{Role, client_type};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
+use redlatch_proto::v1::artifacts_client::ArtifactsClient;
 use redlatch_proto::v1::effector_client::EffectorClient;
 use redlatch_types::in_force::AdmittedV1;
 use redlatch_types::{Digest, IntentDigest, Name};
@@ -25,15 +26,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) type Connection = client_type!(v1::effector_client::EffectorClient);
+pub(crate) type FileConnection = client_type!(v1::artifacts_client::ArtifactsClient);
 
-pub(super) struct Effector {
-    pub(super) realm: Name,
+pub(crate) struct Effector {
+    pub(crate) realm: Name,
     link: Link,
 }
 
 impl Effector {
     /// The effector of a realm, not connected yet. A majority of the nodes must show its key.
-    pub(super) async fn of(
+    pub(crate) async fn of(
         client: &Client,
         rules: &InForce,
         realm: &Name,
@@ -67,16 +69,48 @@ impl Effector {
         })
     }
 
-    /// Asks until the effector answers. Every question can be repeated.
+    /// Asks about actions and calls.
     pub(super) async fn ask<T, F>(&self, question: impl Fn(Connection) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.repeat(|| {
+            question(EffectorClient::with_interceptor(
+                self.link.channel(),
+                self.link.interceptor(),
+            ))
+        })
+        .await
+    }
+
+    /// Asks about releases and their files.
+    pub(crate) async fn ask_for_files<T, F>(
+        &self,
+        question: impl Fn(FileConnection) -> F,
+    ) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let answer = self.repeat(|| {
+            question(ArtifactsClient::with_interceptor(
+                self.link.channel(),
+                self.link.interceptor(),
+            ))
+        });
+        answer.await.map_err(|it| match it.code {
+            ExitCode::Usage => it.hint("see docs/guides/releases.md"),
+            _ => it,
+        })
+    }
+
+    /// Asks until the effector answers. Every question can be repeated.
+    async fn repeat<T, F>(&self, question: impl Fn() -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let begun = Monotonic::now();
         loop {
-            let connection =
-                EffectorClient::with_interceptor(self.link.channel(), self.link.interceptor());
-            let status = match world::timeout(ANSWER_TIMEOUT, question(connection)).await {
+            let status = match world::timeout(ANSWER_TIMEOUT, question()).await {
                 Ok(Ok(answer)) => return Ok(answer.into_inner()),
                 Ok(Err(status)) => status,
                 Err(late) => Status::deadline_exceeded(late.to_string()),

@@ -2,13 +2,14 @@
 
 use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
-use redlatch_types::records::{CallInputV1, CallPayload, CallV1};
+use redlatch_types::records::{CallInputV1, CallPayload, CallV1, RELEASES, ReleaseFileV1};
 use redlatch_types::{Digest, SubjectId};
 
 use super::called;
 use super::effector::Effector;
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::release::Store;
 
 /// The largest input whose text persons get.
 const INPUT_BYTES_MAX: u64 = 1 << 20;
@@ -64,9 +65,16 @@ impl Client {
             definition.as_bytes(),
             &call.definition_digest,
         )?;
+        let is_promotion = payload.swap.resource.path.as_str().starts_with(RELEASES);
         let mut inputs = Vec::new();
         for input in &call.inputs {
             inputs.push(match call.argument(input.name.as_str()) {
+                _ if is_promotion && Some(input) != call.inputs.last() => {
+                    InputPreview::Unreadable("redlatch release show --out fetches it".to_owned())
+                }
+                _ if is_promotion => rollback_plan(client, &effector, input)
+                    .await
+                    .unwrap_or_else(|it| InputPreview::Unreadable(it.text)),
                 None => sent_input(&effector, input, proposer)
                     .await
                     .unwrap_or_else(|it| InputPreview::Unreadable(it.text)),
@@ -102,11 +110,7 @@ async fn sent_input(
     input: &CallInputV1,
     proposer: &SubjectId,
 ) -> Result<InputPreview, Failure> {
-    if input.bytes > INPUT_BYTES_MAX {
-        return Ok(InputPreview::Unreadable(
-            "it has more than 1 MiB".to_owned(),
-        ));
-    }
+    check_size(input)?;
     let answer = effector.ask(|mut it| {
         let request = v1::InputRequest {
             caller: proposer.to_string(),
@@ -116,13 +120,51 @@ async fn sent_input(
     });
     let content = answer.await?.content;
     check_unchanged("an input", &content, &input.digest)?;
+    Ok(readable(content))
+}
+
+async fn rollback_plan(
+    client: &Client,
+    effector: &Effector,
+    input: &CallInputV1,
+) -> Result<InputPreview, Failure> {
+    check_size(input)?;
+    let (
+        CallInputV1 {
+            name,
+            digest,
+            bytes,
+        },
+        mut content,
+    ) = (input.clone(), Vec::new());
+    let store = Store::of(client, &effector.realm).await?;
+    store
+        .get(
+            &ReleaseFileV1 {
+                name,
+                digest,
+                bytes,
+            },
+            &mut content,
+        )
+        .await?;
+    Ok(readable(content))
+}
+
+fn check_size(input: &CallInputV1) -> Result<(), Failure> {
+    (input.bytes <= INPUT_BYTES_MAX)
+        .then_some(())
+        .ok_or_else(|| Failure::new(ExitCode::Refused, "it has more than 1 MiB"))
+}
+
+fn readable(content: Vec<u8>) -> InputPreview {
     let text = String::from_utf8(content)
         .ok()
         .filter(|it| !it.contains('\0'));
-    Ok(text.map_or(
+    text.map_or(
         InputPreview::Unreadable("it is binary".to_owned()),
         InputPreview::Text,
-    ))
+    )
 }
 
 fn check_unchanged(what: &str, content: &[u8], frozen: &Digest) -> Result<(), Failure> {

@@ -239,7 +239,7 @@ impl IntentOutcome {
             IntentOutcome::Committed(_) if intent.payload.land().is_some() => {
                 Some(format!("redlatch land … --intent {digest}"))
             }
-            IntentOutcome::Committed(_) if intent.payload.call().is_some() => {
+            IntentOutcome::Committed(_) if crate::call::call_of(intent).is_some() => {
                 Some(format!("redlatch effect wait {digest}"))
             }
             IntentOutcome::Committed(_) if intent.action.is_external() => {

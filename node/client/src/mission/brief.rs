@@ -419,7 +419,7 @@ pub(super) fn url_host(target: &str) -> Option<String> {
 }
 
 /// All enrolled runners that may use the place. A host has no runners of its own, so every runner may read it.
-pub(super) fn runners(place: &Name, subjects: &[ClientIdentityV1]) -> Vec<SubjectId> {
+pub(crate) fn runners(place: &Name, subjects: &[ClientIdentityV1]) -> Vec<SubjectId> {
     let enrolled = subjects
         .iter()
         .filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
@@ -436,7 +436,7 @@ fn ascending<T: Ord>(mut list: Vec<T>) -> Vec<T> {
 }
 
 /// A text of a file. Line breaks become blanks, because records have none.
-pub(super) fn text<const MAX: usize>(
+pub(crate) fn text<const MAX: usize>(
     field: &str,
     value: &str,
 ) -> Result<BoundedText<MAX>, Failure> {
@@ -445,7 +445,7 @@ pub(super) fn text<const MAX: usize>(
 }
 
 /// A text that a runner executes or compares. Joined lines would have another meaning.
-fn one_line(field: &str, value: &str) -> Result<Text, Failure> {
+pub(crate) fn one_line(field: &str, value: &str) -> Result<Text, Failure> {
     if value.trim().contains('\n') {
         let failure = usage(&format!("{field} must be one line"));
         return Err(failure.hint("join commands with &&, or make several steps"));
@@ -458,7 +458,7 @@ fn texts(field: &str, values: &[String]) -> Result<Vec<Text>, Failure> {
     values.iter().map(|it| text(field, it)).collect()
 }
 
-pub(super) fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
+pub(crate) fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
     field: &str,
     value: &str,
 ) -> Result<T, Failure> {
@@ -469,7 +469,7 @@ pub(super) fn name<T: std::str::FromStr<Err: std::fmt::Display>>(
 }
 
 /// Names in ascending order, without repeats.
-pub(super) fn names<T: Ord + std::str::FromStr<Err: std::fmt::Display>>(
+pub(crate) fn names<T: Ord + std::str::FromStr<Err: std::fmt::Display>>(
     field: &str,
     values: &[String],
 ) -> Result<Vec<T>, Failure> {

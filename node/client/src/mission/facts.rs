@@ -53,7 +53,7 @@ pub struct MissionFacts {
 ///
 /// # Errors
 /// [`Failure`] if no node answers.
-pub(super) async fn fetch_live(
+pub(crate) async fn fetch_live(
     client: &Client,
     one: Option<MissionNumber>,
 ) -> Result<v1::MissionsResponse, Failure> {
@@ -405,7 +405,7 @@ pub(super) async fn fetch_received(
 ///
 /// # Errors
 /// [`Failure`] if the event proposes no mission.
-pub(super) fn brief_in(event: &MissionEventV1) -> Result<BriefV1, Failure> {
+pub(crate) fn brief_in(event: &MissionEventV1) -> Result<BriefV1, Failure> {
     match act(event) {
         Some(MissionActV1::New(brief)) => Ok(*brief),
         _ => Err(other_text("first event")),

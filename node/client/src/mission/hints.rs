@@ -98,7 +98,7 @@ fn with_hint(refusal: Refusal, hint: Option<String>) -> Failure {
 }
 
 /// Where a live mission is, and what it waits for.
-pub(super) fn position(summary: &v1::LiveMission, state: &Mission) -> String {
+pub(crate) fn position(summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
     let branch = state.path.last().map(|it| it.branch);
     let place = match (branch, state.current_step()) {
@@ -422,7 +422,7 @@ pub(super) fn of_record(command: &RawCommand, refusal: Refusal) -> Option<String
     }
 }
 
-pub(super) fn join<'a, T: ToString + 'a>(names: impl IntoIterator<Item = &'a T>) -> String {
+pub(crate) fn join<'a, T: ToString + 'a>(names: impl IntoIterator<Item = &'a T>) -> String {
     let names: Vec<String> = names.into_iter().map(ToString::to_string).collect();
     names.join(", ")
 }

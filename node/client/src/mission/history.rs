@@ -104,7 +104,7 @@ impl History {
 }
 
 /// Who said no last, and why. `None` if the agent has acted on it since.
-pub(super) fn last_no(events: &[MissionEventV1]) -> Option<String> {
+pub(crate) fn last_no(events: &[MissionEventV1]) -> Option<String> {
     let is_answered = |event: &&MissionEventV1| match &event.change {
         MissionChange::Readied(..)
         | MissionChange::Opened

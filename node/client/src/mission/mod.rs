@@ -8,13 +8,13 @@
 //! Every command names the mission's last event. If something has happened since, the journal refuses the command.
 
 mod act;
-mod brief;
+pub(crate) mod brief;
 mod export;
 pub mod facts;
 mod form;
 mod handover;
-mod hints;
-mod history;
+pub(crate) mod hints;
+pub(crate) mod history;
 mod limits;
 mod person;
 mod propose;
@@ -23,7 +23,7 @@ mod repository;
 pub mod runs;
 pub mod show;
 mod target;
-mod terms;
+pub(crate) mod terms;
 pub mod timeline;
 mod verify;
 mod watch;

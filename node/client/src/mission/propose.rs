@@ -13,8 +13,8 @@ use redlatch_link::nodes::Submitted;
 use redlatch_types::event::Reply;
 use redlatch_types::limits::RUN_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, MissionActV1, MissionCommandV1,
-    ProofMethod, ReadinessV1, StepPhase,
+    ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, ManifestV1, MissionActV1,
+    MissionCommandV1, ProofMethod, ReadinessV1, StepPhase,
 };
 use redlatch_types::{EventId, MissionNumber, Name, Refusal, SubjectId};
 
@@ -64,6 +64,39 @@ impl Client {
         let client = &self.for_call().await?;
         let answer = propose(client, request).await;
         answer.map_err(|it| client.with_event_id(it))
+    }
+
+    /// Proposes the mission of a release, with the caller as its agent.
+    pub(crate) async fn draft_release(
+        &self,
+        manifest: &ManifestV1,
+        deadline_seconds: Option<u64>,
+    ) -> Result<MissionNumber, Failure> {
+        let client = &self.with_reporter(Reporter::default()).for_call().await?;
+        let attempt = Attempt::new(client, None, Content::of("release new")).await?;
+        let brief = manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds);
+        // The repeat finds the mission by its version, and needs no event id.
+        let drafted = draft(&attempt, &brief)
+            .await
+            .map_err(|it| match it.refusal {
+                None => it.hint("repeat this command"),
+                Some(_) => it,
+            });
+        Ok(accepted(drafted?)?.0)
+    }
+
+    /// Stores the default readiness for a release, after its event `head`.
+    pub(crate) async fn ready_release(
+        &self,
+        mission: MissionNumber,
+        head: u64,
+    ) -> Result<(), Failure> {
+        let attempt = Attempt::new(self, None, Content::of("release new")).await?;
+        let readiness = BriefFile::default().readiness()?;
+        let submitted = attempt.send(&attempt.request, mission, head, |now| {
+            ready(&readiness, now)
+        });
+        accepted(submitted.await?).map(drop)
     }
 }
 

@@ -5,6 +5,7 @@
 //!                 └─▶ answer without assertion ─▶ authenticator in a file, or passkey ─▶ journal
 //! ```
 
+use redlatch_journal::summary::manifest_terms;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
     ContractV1, LongText, MissionAnswerV1, MissionBasis, MissionDecision, ProofMethod, Stall,
@@ -72,6 +73,9 @@ impl Reading {
             {
                 self.push_text(&format!("{name}, found"), found);
             }
+        }
+        for (name, value) in brief.manifest().into_iter().flat_map(manifest_terms) {
+            self.push_text(name.trim(), value);
         }
         let Some(readiness) = mission.readiness()? else {
             return Ok(());
@@ -183,6 +187,7 @@ impl Reading {
             terms,
         } = contract;
         self.push_text(&format!("{name}, {phase}"), claim.to_string());
+        let method = contract.channel().map_or(method.word(), |_| "promotion");
         let proof = format!("{method} of {target} in {place} must give: {expected}");
         self.push_text(&format!("{name}, proof"), proof);
         if !verifiers.is_empty() {

@@ -246,6 +246,15 @@ fn command(
     let id = facts.number.id();
     let mission = format!("redlatch mission {next} {id}");
     let watch = format!("redlatch mission watch {id}");
+    if let (Some(manifest), "ready" | "land", None) =
+        (facts.brief.manifest(), next, current_branch(facts))
+    {
+        let commit = hex::encode(&manifest.commit.0);
+        return Some(format!(
+            "redlatch release new {} --commit {commit}",
+            manifest.version
+        ));
+    }
     Some(match next {
         "panel" | "run" | "clean" => watch,
         "claim" | "complete" if facts.state.is_unattended() => watch,

@@ -19,7 +19,7 @@ use crate::in_force::InForce;
 /// Attempts of a step whose brief names no number.
 pub(super) const ATTEMPTS: u64 = 5;
 /// Time limit of a program, if the brief names none.
-const TIME_LIMIT_SECONDS: u64 = 1_800;
+pub(crate) const TIME_LIMIT_SECONDS: u64 = 1_800;
 const WORKER: &str = "worker";
 const REVIEWER: &str = "reviewer";
 const START_HINT: &str = "correct the step, or start redlatch-runner with [worker] or [reviewer] and run the \
@@ -232,9 +232,32 @@ pub(super) fn hosts(contract: &ContractV1) -> impl Iterator<Item = &Name> {
 }
 
 /// The person behind a subject.
-pub(super) fn person_of<'a>(rules: &'a InForce, subject: &'a SubjectId) -> &'a SubjectId {
+pub(crate) fn person_of<'a>(rules: &'a InForce, subject: &'a SubjectId) -> &'a SubjectId {
     let identity = rules.subjects.iter().find(|it| it.subject_id == *subject);
     identity.map_or(subject, ClientIdentityV1::person)
+}
+
+/// The named reviewers of a release, or else the ready ones, ascending. Also the hosts of their providers.
+pub(crate) fn reviewers_and_hosts(
+    rules: &InForce,
+    members: &[v1::CrewMember],
+    repository: &Name,
+    named: &[SubjectId],
+) -> Result<(Vec<SubjectId>, Vec<Name>), Failure> {
+    let crew = Crew {
+        rules,
+        members,
+        repository,
+    };
+    let chosen = crew.choose(REVIEWER, named, |id| crew.misfit(id, &[REVIEWER], &[]));
+    let mut reviewers = chosen.map_err(|it| {
+        it.hint(
+            "start redlatch-runner with [reviewer], or set `reviewers` and `hosts` in the brief",
+        )
+    })?;
+    reviewers.sort();
+    let hosts = crew.hosts(reviewers.iter())?;
+    Ok((reviewers, hosts))
 }
 
 impl Crew<'_> {

@@ -5,7 +5,8 @@
 
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::records::{
-    CallPayload, CommitMarkerV1, EffectClaimV1, SovereignActionIntentV1, SwapPayload, Text,
+    ActionPayload, CallArgumentV1, CallInputV1, CallPayload, CallV1, CommitMarkerV1, EffectClaimV1,
+    SovereignActionIntentV1, SwapPayload, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, OrganismId, SubjectId};
 
@@ -97,18 +98,57 @@ pub fn bind(
     })
 }
 
+/// The call that an effector runs for an intent. A promotion calls the action with the release's name. Its inputs are the
+/// manifest's files, and the rollback plan is the last one.
+pub fn call_of(intent: &SovereignActionIntentV1) -> Option<CallPayload> {
+    let ActionPayload::ReleasePromote(swap) = &intent.payload else {
+        return intent.payload.call().cloned();
+    };
+    let manifest = intent
+        .promoted_manifest()
+        .filter(|it| it.head() == swap.new && it.validate().is_ok())?;
+    let arguments = [
+        (
+            "channel",
+            manifest.terms.channel_of(&swap.resource)?.to_string(),
+        ),
+        ("commit", hex::encode(&manifest.commit.0)),
+        ("manifest", manifest.digest().to_string()),
+        ("version", manifest.version.to_string()),
+    ];
+    let arguments = arguments.map(|(name, value)| CallArgumentV1 {
+        name: Text::lossy(name),
+        value: Text::lossy(&value),
+    });
+    let inputs = manifest.files().map(|it| CallInputV1 {
+        name: it.name.clone(),
+        digest: it.digest,
+        bytes: it.bytes,
+    });
+    let call = CallV1 {
+        action: manifest.terms.name.clone(),
+        definition_digest: manifest.definition_digest,
+        arguments: arguments.into(),
+        inputs: inputs.collect(),
+    };
+    Some(CallPayload {
+        swap: swap.clone(),
+        call,
+    })
+}
+
 /// Like [`bind`], for a call that this gate executes. The claim gets the key `effect_key`.
 ///
 /// # Errors
 /// [`Refused::IntentMismatch`] if the intent is no such call, or the marker is not its own.
-pub(crate) fn bind_call<'a>(
+pub(crate) fn bind_call(
     identity: &GateIdentity,
     asked: IntentDigest,
-    intent: &'a SovereignActionIntentV1,
+    intent: &SovereignActionIntentV1,
     (origin, marker): (&Origin, &CommitMarkerV1),
     effect_key: Digest,
-) -> Result<(Permit, &'a CallPayload), Refused> {
-    let payload = intent.payload.call().ok_or(Refused::IntentMismatch)?;
+) -> Result<(Permit, CallPayload), Refused> {
+    let payload = call_of(intent).ok_or(Refused::IntentMismatch)?;
     let SwapPayload { resource, old, new } = payload.swap.clone();
     let same = origin.organism == identity.organism
         && intent.digest() == asked

@@ -255,6 +255,11 @@ fn is_word(text: &Text) -> bool {
 }
 
 impl ManifestV1 {
+    /// Whether a text can be a version, or the name of a file.
+    pub fn accepts_word(text: &Text) -> bool {
+        is_word(text)
+    }
+
     /// The digest that receipts, reviews and promotions name.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())

@@ -1,0 +1,216 @@
+//! `redlatch release`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use redlatch_client::answer::{ReleaseReport, ReleaseResult, VerifiedRelease};
+use redlatch_client::client::time_limit;
+use redlatch_client::mission::parse_number;
+use redlatch_client::release::{self, NewRelease};
+use redlatch_client::{Client, ExitCode, Failure, Reporter, Unsuccessful};
+use redlatch_terminal::{Common, Done, output};
+use redlatch_types::MissionNumber;
+use redlatch_types::records::ReleaseChannel;
+
+use crate::receipt;
+
+/// The suggested commands that run in another shell, and so repeat `--dir`.
+const SUGGESTED: [&str; 4] = ["approve", "mission", "release", "check"];
+
+#[derive(Subcommand)]
+pub(crate) enum ReleaseCommand {
+    /// Build a candidate once, and take it through its gates and review to canary and stable. Repeat it to continue.
+    New(New),
+    /// Show which gates have passed, failed or not run.
+    Show {
+        /// The release's mission, such as m7. Default: the latest release.
+        #[arg(value_parser = parse_number)]
+        mission: Option<MissionNumber>,
+        #[command(flatten)]
+        folder: Folder,
+    },
+    /// Verify the folder of a release offline. Exit code: 0 valid, 1 invalid, 2 usage error, 3 policy not met.
+    Verify {
+        /// The folder that --out has written.
+        folder: PathBuf,
+        /// The trust policy, which says whose signatures count.
+        #[arg(long, value_name = "FILE")]
+        policy: PathBuf,
+        /// The channel that the release must have reached: canary or stable.
+        #[arg(long, default_value = "stable")]
+        channel: ReleaseChannel,
+    },
+}
+
+#[derive(Args)]
+pub(crate) struct New {
+    /// The version, such as 1.2.0.
+    #[arg(id = "release_version", value_name = "VERSION")]
+    version: String,
+    /// The brief: what to build, and which gates it must pass.
+    #[arg(long, value_name = "FILE", default_value = "release.toml")]
+    brief: PathBuf,
+    /// A landed commit of the current clone.
+    #[arg(long, default_value = "HEAD")]
+    commit: String,
+    /// The last channel to promote to: canary or stable.
+    #[arg(long, value_name = "CHANNEL", default_value = "stable")]
+    to: ReleaseChannel,
+    /// How long to wait after the build, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 86_400)]
+    wait: u64,
+    #[command(flatten)]
+    folder: Folder,
+}
+
+#[derive(Args)]
+pub(crate) struct Folder {
+    /// Write manifest, files and receipts into this folder, for `release verify`.
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+impl Folder {
+    async fn save(
+        &self,
+        client: &Client,
+        report: ReleaseReport,
+    ) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
+        let Some(folder) = &self.out else {
+            return Ok(report);
+        };
+        let mission =
+            parse_number(&report.mission).map_err(|it| Failure::new(ExitCode::Error, it))?;
+        Unsuccessful::unless(client.save_release(mission, folder).await.err(), report)
+    }
+}
+
+pub(crate) async fn run(command: ReleaseCommand, common: &Common) -> Done {
+    let options = common.clone();
+    let reporter =
+        Reporter::new(move |it| output::note(&options.repeat_dir_in(&it.to_string(), &SUGGESTED)));
+    let result = match command {
+        ReleaseCommand::New(new) => {
+            let client = common.client("agent")?.with_reporter(reporter);
+            let request = NewRelease {
+                version: new.version,
+                brief: new.brief,
+                source: PathBuf::from("."),
+                commit: new.commit,
+                to: new.to,
+                wait: time_limit(new.wait),
+            };
+            match Box::pin(client.new_release(&request)).await {
+                Ok(report) => new.folder.save(&client, report).await,
+                unsuccessful => unsuccessful,
+            }
+        }
+        ReleaseCommand::Show { mission, folder } => {
+            let client = common.client("agent")?;
+            folder.save(&client, client.release(mission).await?).await
+        }
+        ReleaseCommand::Verify {
+            folder,
+            policy,
+            channel,
+        } => {
+            return match release::verify(&folder, &policy, channel)? {
+                Ok(verified) => common.print(&verified, verified_text),
+                Err(rejection) => receipt::reject(rejection, common.output),
+            };
+        }
+    };
+    common.print_result(result, |it| {
+        text(it) + &common.repeat_dir_in(&follow_up(it), &SUGGESTED)
+    })
+}
+
+fn result_row(it: &ReleaseResult) -> Vec<String> {
+    let optional = (!it.is_required).then_some("not required");
+    let findings = it.findings.iter().map(String::as_str);
+    let notes = optional
+        .into_iter()
+        .chain([it.about.as_str()])
+        .chain(findings)
+        .filter(|it| !it.is_empty());
+    vec![
+        it.name.clone(),
+        it.state.replace('_', " "),
+        it.by.clone().unwrap_or_default(),
+        Vec::from_iter(notes).join("; "),
+    ]
+}
+
+fn text(report: &ReleaseReport) -> String {
+    let manifest = &report.manifest;
+    let channels = Some(report.channels.join(", ")).filter(|it| !it.is_empty());
+    let head = output::lines(&[
+        ("release", format!("{} {}", manifest.name, manifest.version)),
+        ("mission", format!("{}, {}", report.mission, report.state)),
+        ("manifest", manifest.digest.clone()),
+        (
+            "commit",
+            format!("{} of {}", manifest.commit, manifest.repository),
+        ),
+        ("promoted to", channels.unwrap_or("no channel".to_owned())),
+    ]);
+    let files = manifest.files.iter().map(|it| {
+        vec![
+            it.name.clone(),
+            it.kind.replace('_', " "),
+            it.bytes.to_string(),
+            it.sha256.clone(),
+        ]
+    });
+    let mut results = Vec::from_iter(report.gates.iter().chain([&report.review]).map(result_row));
+    let (claim, note) = match report.is_final_gate_claimed {
+        true => ("claimed", ""),
+        false => ("not claimed", "needs every row above, and stable"),
+    };
+    results.push(
+        [&report.final_gate, claim, "", note]
+            .map(str::to_owned)
+            .into(),
+    );
+    [
+        head,
+        output::table(
+            &["FILE", "KIND", "BYTES", "SHA-256"],
+            &Vec::from_iter(files),
+        ),
+        output::table(&["GATE", "STATE", "BY", "NOTE"], &results),
+    ]
+    .join("\n")
+}
+
+/// The log of a failed gate, and the next act.
+fn follow_up(report: &ReleaseReport) -> String {
+    let logs = report
+        .gates
+        .iter()
+        .filter(|it| it.state == "failed")
+        .filter_map(|it| it.log_digest.as_ref());
+    let logs = logs.map(|it| ("log", format!("redlatch check log {it}")));
+    match Vec::from_iter(logs.chain(report.next.clone().map(|it| ("next", it)))) {
+        lines if lines.is_empty() => String::new(),
+        lines => format!("\n{}", output::lines(&lines)),
+    }
+}
+
+fn verified_text(answer: &VerifiedRelease) -> String {
+    let gates = match answer.has_rule {
+        true => "fixed by the evidence rule",
+        false => "chosen by the brief, without an evidence rule",
+    };
+    let verdict = [
+        ("valid", "yes".to_owned()),
+        ("origin", answer.origin.clone()),
+        ("gates", gates.to_owned()),
+    ];
+    format!(
+        "{}\n{}{}",
+        text(&answer.release),
+        output::lines(&verdict),
+        receipt::HISTORY_ONLY
+    )
+}

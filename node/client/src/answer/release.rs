@@ -1,0 +1,71 @@
+//! The JSON answers about releases.
+
+use serde::{Deserialize, Serialize};
+
+use super::Decimal;
+
+/// `release new` and `release show`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ReleaseReport {
+    pub mission: String,
+    /// The state of the mission: `draft`, `queued`, `open`, or how it has ended. `verified` in an offline check.
+    pub state: String,
+    pub manifest: ReleaseManifest,
+    /// In the order in which they run.
+    pub gates: Vec<ReleaseResult>,
+    pub review: ReleaseResult,
+    /// The channels that have got the candidate.
+    pub channels: Vec<String>,
+    pub final_gate: String,
+    /// Whether every gate has passed, also those that are not required, and both channels have got the candidate.
+    pub is_final_gate_claimed: bool,
+    /// What an open release waits for, in a sentence.
+    pub next: Option<String>,
+}
+
+/// A candidate. This is also the content of `manifest.json`.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ReleaseManifest {
+    /// SHA-256 of the manifest's canonical bytes, which the journal has.
+    pub digest: String,
+    pub name: String,
+    pub version: String,
+    pub repository: String,
+    pub commit: String,
+    pub files: Vec<ReleaseFile>,
+}
+
+/// One file of a candidate.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ReleaseFile {
+    /// `artifact`, `sbom`, `provenance` or `rollback_plan`.
+    pub kind: String,
+    pub name: String,
+    pub bytes: Decimal,
+    pub sha256: String,
+}
+
+/// The result of a gate, or of the review.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ReleaseResult {
+    pub name: String,
+    /// `passed`, `failed` or `not_run`.
+    pub state: String,
+    pub is_required: bool,
+    pub about: String,
+    /// The runner or reviewer.
+    pub by: Option<String>,
+    pub findings: Vec<String>,
+    pub log_digest: Option<String>,
+}
+
+/// `release verify`: a valid release.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct VerifiedRelease {
+    pub valid: bool,
+    /// Name of the journal.
+    pub origin: String,
+    /// Whether an evidence rule has fixed the gates.
+    pub has_rule: bool,
+    pub release: ReleaseReport,
+}

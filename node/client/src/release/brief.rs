@@ -1,0 +1,274 @@
+//! Reads the brief of a release, and fills in what the file leaves out.
+
+use std::path::Path;
+
+use redlatch_link::config::{self, ConfigError, Sources};
+use redlatch_types::records::{GitRef, ReleaseGateV1, ReleaseTermsV1};
+use redlatch_types::{Name, Refusal, SubjectId};
+use serde::Deserialize;
+
+use crate::attest::check_passable;
+use crate::client::Client;
+use crate::failure::{Failure, usage};
+use crate::git::full_ref;
+use crate::in_force::InForce;
+use crate::mission::brief::{name, names, one_line, runners, text};
+use crate::mission::terms::{TIME_LIMIT_SECONDS, person_of, reviewers_and_hosts};
+
+const GUIDE: &str = "docs/guides/releases.md explains the brief";
+
+/// The file. docs/guides/releases.md explains each key.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Brief {
+    name: String,
+    pub(super) build: Option<String>,
+    pub(super) artifacts: Vec<String>,
+    pub(super) sbom: String,
+    pub(super) rollback_plan: String,
+    gates: Vec<Gate>,
+    rehearsal: Option<String>,
+    final_gate: Option<String>,
+    repository: Option<String>,
+    branch: Option<String>,
+    realm: Option<String>,
+    runners: Vec<String>,
+    reviewers: Vec<String>,
+    hosts: Option<Vec<String>>,
+    time_limit: Option<u64>,
+    pub(super) deadline: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Gate {
+    name: String,
+    about: String,
+    command: Option<String>,
+}
+
+impl Client {
+    /// The terms in the brief of a release, for an evidence rule.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the invalid key, or the missing party.
+    pub async fn release_terms(&self, brief: &Path) -> Result<ReleaseTermsV1, Failure> {
+        let (brief, client) = (Brief::read(brief)?, &self.for_call().await?);
+        brief.terms(client, &client.in_force().await?).await
+    }
+}
+
+/// The gates in the brief of a release. Asks no node.
+///
+/// # Errors
+/// [`Failure`] that names the invalid key.
+pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
+    Brief::read(brief)?.gates.iter().map(Gate::record).collect()
+}
+
+impl Gate {
+    fn record(&self) -> Result<ReleaseGateV1, Failure> {
+        let command = self
+            .command
+            .as_deref()
+            .map(|it| check_passable(it).and_then(|()| one_line("command", it)));
+        Ok(ReleaseGateV1 {
+            name: name("the name of a gate", &self.name)?,
+            about: text("about", &self.about)?,
+            command_optional: command.transpose().map_err(|it| Failure {
+                text: format!("gate {}: {}", self.name, it.text),
+                ..it
+            })?,
+        })
+    }
+}
+
+/// The name in the file, or else the only one of `known`.
+fn chosen(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name, Failure> {
+    let all = Vec::from_iter(known.iter().map(|it| it.as_str())).join(", ");
+    known.retain(|it| given.is_none_or(|given| given.trim() == it.as_str()));
+    match known[..] {
+        [only] => Ok(only.clone()),
+        _ if all.is_empty() => Err(usage(&format!("the organism has no {key} for a release"))
+            .hint("a release needs a gated repository, and an effector: see docs/guides/calls.md")),
+        _ => Err(usage(&format!("the brief's {key} must be one of: {all}"))),
+    }
+}
+
+impl Brief {
+    pub(super) fn read(path: &Path) -> Result<Brief, Failure> {
+        let brief: Brief =
+            config::load(&Sources::none().file(path)).map_err(|error| match error {
+                ConfigError::Unreadable { path, source } => usage(&format!(
+                    "cannot read the brief {}: {source}",
+                    path.display()
+                ))
+                .hint(GUIDE),
+                other => other.into(),
+            })?;
+        // The shell would go on after a line that fails.
+        brief
+            .build
+            .as_deref()
+            .map(|it| one_line("build", it))
+            .transpose()?;
+        let required = [
+            ("name", brief.name.is_empty()),
+            ("artifacts", brief.artifacts.is_empty()),
+            ("sbom", brief.sbom.is_empty()),
+            ("rollback_plan", brief.rollback_plan.is_empty()),
+            ("[[gates]]", brief.gates.is_empty()),
+        ];
+        match required.iter().find(|(_, is_missing)| *is_missing) {
+            Some((key, _)) => {
+                Err(usage(&format!("{}: {key} is missing", path.display())).hint(GUIDE))
+            }
+            None if brief.deadline == Some(0) => Err(usage("deadline must be at least 1 second")),
+            None => Ok(brief),
+        }
+    }
+
+    pub(super) fn name(&self) -> Result<Name, Failure> {
+        name("name", &self.name)
+    }
+
+    /// Replaces the defaults by what the file names.
+    pub(super) fn applied_to(&self, mut terms: ReleaseTermsV1) -> Result<ReleaseTermsV1, Failure> {
+        terms.gates = self
+            .gates
+            .iter()
+            .map(Gate::record)
+            .collect::<Result<_, _>>()?;
+        for (key, given, term) in [
+            ("rehearsal", &self.rehearsal, &mut terms.rehearsal),
+            ("final_gate", &self.final_gate, &mut terms.final_gate),
+            ("repository", &self.repository, &mut terms.branch.repository),
+            ("realm", &self.realm, &mut terms.realm),
+        ] {
+            if let Some(given) = given {
+                *term = name(key, given)?;
+            }
+        }
+        for (key, given, term) in [
+            ("runners", &self.runners, &mut terms.runners),
+            ("reviewers", &self.reviewers, &mut terms.reviewers),
+        ] {
+            if !given.is_empty() {
+                *term = names(key, given)?;
+            }
+        }
+        if let Some(branch) = &self.branch {
+            terms.branch.reference = one_line("branch", &full_ref(branch.trim()))?;
+        }
+        if let Some(hosts) = &self.hosts {
+            terms.hosts = names("hosts", hosts)?;
+        }
+        terms.time_limit_seconds = self.time_limit.unwrap_or(terms.time_limit_seconds);
+        terms
+            .validate()
+            .map_err(|it| usage(&it.to_string()).hint(GUIDE))?;
+        Ok(terms)
+    }
+
+    /// The terms, with the organism's present parties as defaults.
+    async fn terms(&self, client: &Client, rules: &InForce) -> Result<ReleaseTermsV1, Failure> {
+        let repository = chosen(
+            "repository",
+            self.repository.as_deref(),
+            rules.gated_repositories(),
+        )?;
+        let realms = Vec::from_iter(
+            rules
+                .repositories
+                .iter()
+                .filter(|it| it.effector_address().is_some())
+                .map(|it| &it.name),
+        );
+        let realm = chosen("realm", self.realm.as_deref(), realms)?;
+        let named: Vec<SubjectId> = names("reviewers", &self.reviewers)?;
+        let (reviewers, hosts) = if named.is_empty() || self.hosts.is_none() {
+            let crew = client
+                .ask(async |left| client.nodes.crew(left).await)
+                .await?;
+            reviewers_and_hosts(rules, &crew.members, &repository, &named)?
+        } else {
+            (named, Vec::new())
+        };
+        let branch = self
+            .branch
+            .clone()
+            .unwrap_or_else(|| client.default_branch(rules, Some(repository.as_str())));
+        let enrolled = runners(&repository, &rules.subjects);
+        let terms = self.applied_to(ReleaseTermsV1 {
+            name: self.name()?,
+            runners: enrolled.clone(),
+            branch: GitRef {
+                repository,
+                reference: one_line("branch", &full_ref(&branch))?,
+            },
+            realm,
+            gates: Vec::new(),
+            rehearsal: name("rehearsal", "rehearsal")?,
+            final_gate: name("final_gate", "final")?,
+            time_limit_seconds: TIME_LIMIT_SECONDS,
+            reviewers,
+            hosts,
+        })?;
+        match terms.runners.iter().find(|it| !enrolled.contains(it)) {
+            Some(other) => Err(usage(&format!(
+                "runners: {other} is no enrolled runner of {}",
+                terms.branch.repository
+            ))),
+            None => Ok(terms),
+        }
+    }
+
+    /// The terms for a candidate of this agent. Refuses before the build what the journal would refuse after it.
+    pub(super) async fn terms_for(
+        &self,
+        client: &Client,
+        rules: &InForce,
+        agent: &SubjectId,
+    ) -> Result<ReleaseTermsV1, Failure> {
+        let terms = match &rules.constitution.evidence_optional {
+            Some(rule) => self.ratified(&rule.releases)?,
+            None => self.terms(client, rules).await?,
+        };
+        let is_able = |party: &SubjectId| {
+            person_of(rules, party) != person_of(rules, agent)
+                && rules.subjects.iter().any(|it| {
+                    it.subject_id == *party
+                        && it.revoked_at_optional.is_none()
+                        && it.scopes.contains(&terms.branch.repository)
+                })
+        };
+        for (role, parties) in [("runner", &terms.runners), ("reviewer", &terms.reviewers)] {
+            if !parties.iter().any(is_able) {
+                return Err(usage(&format!(
+                    "the release has no enrolled {role} that is independent of {agent}"
+                ))
+                .hint("redlatch governance lists the subjects"));
+            }
+        }
+        Ok(terms)
+    }
+
+    /// The terms of the evidence rule, unless the file contradicts them.
+    pub(super) fn ratified(&self, releases: &[ReleaseTermsV1]) -> Result<ReleaseTermsV1, Failure> {
+        let name = self.name()?;
+        let cause = match releases.iter().find(|it| it.name == name) {
+            Some(fixed) => match self.applied_to(fixed.clone())? {
+                own if own == *fixed => return Ok(own),
+                own if own.gates != fixed.gates => "has other gates for the",
+                _ => "has other parties or settings for the",
+            },
+            None => "does not list the",
+        };
+        let text = format!(
+            "refused: {}: the evidence rule {cause} release {name}",
+            Refusal::NotMeasured.code()
+        );
+        Err(Failure::of_refusal(Refusal::NotMeasured, text)
+            .hint("persons ratify a brief: redlatch propose evidence --release FILE"))
+    }
+}

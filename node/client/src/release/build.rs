@@ -1,0 +1,308 @@
+//! Builds a landed commit once, describes its files in a manifest, and gives them to the effector.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use redlatch_link::attestation::STATEMENT;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::world;
+use redlatch_types::Bytes;
+use redlatch_types::pattern::Pattern;
+use redlatch_types::records::{BadRelease, GitRef, ManifestV1, ReleaseFileV1, Text};
+use serde_json::{Value, json};
+
+use super::brief::Brief;
+use super::transfer::Store;
+use crate::attest::{checkout, self_checking};
+use crate::client::Client;
+use crate::clone::{self, Remote};
+use crate::environment::blocking;
+use crate::escape;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, GitError, ObjectFormat, ObjectId};
+use crate::progress::Reporter;
+
+const PROVENANCE_FILE: &str = "provenance.intoto.json";
+/// How often the build's new output is shown.
+const OUTPUT_INTERVAL: Duration = Duration::from_millis(200);
+/// A longer line of the build's output is shown in parts.
+const LINE_BYTES_MAX: u64 = 4_096;
+/// Most bytes of an SBOM.
+const SBOM_BYTES_MAX: u64 = 64 << 20;
+
+/// A file of the candidate, and where it is.
+type Found = (ReleaseFileV1, PathBuf);
+
+/// Builds the candidate. When this returns, the effector has all its files.
+pub(super) async fn candidate(
+    client: &Client,
+    brief: &Brief,
+    source: &Path,
+    version: Text,
+    commit: (ObjectId, ObjectFormat),
+) -> Result<ManifestV1, Failure> {
+    let ((signer, rules), reporter) = (client.signer().await?, client.reporter());
+    let agent = &signer.subject.subject_id;
+    let terms = brief.terms_for(client, &rules, agent).await?;
+    let store = Store::of(client, &terms.realm).await?;
+    // Finds a missing action before the build.
+    store.promoter(&terms.name).await?;
+
+    let clone = Git::in_folder(source);
+    let repository = Some(&terms.branch.repository);
+    let remote = Remote::find(client, (&signer, &rules), &clone, repository, "")?;
+    let work = tempfile::tempdir().map_err(GitError::Start)?;
+    let url = clone::url(&clone, &remote.address);
+    let fresh = fetch_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
+    let root = match &brief.build {
+        Some(command) => {
+            reporter.notice(format!("building commit {}", commit.0));
+            checkout::check_out(&fresh, &commit.0, commit.1)?;
+            run(command, fresh.folder(), work.path(), &version, reporter).await?;
+            fresh.folder()
+        }
+        None => source,
+    };
+    let (artifacts, [sbom, rollback_plan]) = blocking(|| collect(brief, root))?;
+    let builder = format!("urn:redlatch:{}:{agent}", client.genesis.organism_id());
+    let statement = provenance(
+        &artifacts,
+        (&terms.branch, &commit.0),
+        &version,
+        brief.build.as_deref(),
+        &builder,
+    );
+    let path = work.path().join(PROVENANCE_FILE);
+    file::create_file(
+        &path,
+        format!("{statement:#}\n").as_bytes(),
+        Access::Private,
+    )?;
+    let provenance = described(path)?;
+
+    let manifest = ManifestV1 {
+        definition_digest: store.promoter(&terms.name).await?,
+        terms,
+        version,
+        commit: Bytes(commit.0.bytes().to_vec()),
+        artifacts: artifacts.iter().map(|it| it.0.clone()).collect(),
+        sbom: sbom.0.clone(),
+        provenance: provenance.0.clone(),
+        rollback_plan: rollback_plan.0.clone(),
+        created_at: world::now_unix_ms(),
+    };
+    manifest.validate().map_err(|it| usage(&it.to_string()))?;
+    for (file, path) in artifacts
+        .into_iter()
+        .chain([sbom, provenance, rollback_plan])
+    {
+        reporter.notice(format!("sending {}, {} bytes", file.name, file.bytes));
+        store.put(&file, &path).await?;
+    }
+    Ok(manifest)
+}
+
+/// Fetches the branch into a new clone below `work`. Refuses a commit that the branch does not contain.
+fn fetch_landed(
+    work: &Path,
+    url: &str,
+    branch: &GitRef,
+    (commit, format): &(ObjectId, ObjectFormat),
+    reporter: &Reporter,
+) -> Result<Git, Failure> {
+    let (tree, landed) = (work.join("tree"), "refs/landed");
+    file::create_private_folder(&tree)?;
+    let git = Git::init(&tree, *format)?;
+    checkout::fetch(
+        &tree,
+        url,
+        &format!("{}:{landed}", branch.reference),
+        reporter,
+    )?;
+    if git
+        .output(&["merge-base", "--is-ancestor", &commit.to_string(), landed])?
+        .status
+        .success()
+    {
+        return Ok(git);
+    }
+    let text = format!(
+        "commit {commit} has not landed on {} of {}",
+        branch.reference, branch.repository
+    );
+    Err(usage(&text).hint("land it first, or name a landed one with --commit"))
+}
+
+/// Runs the build in `tree`. Its output goes through a file, because a daemon that it starts would keep a pipe open.
+async fn run(
+    line: &str,
+    tree: &Path,
+    work: &Path,
+    version: &Text,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
+    let failed = |error: std::io::Error| {
+        Failure::new(ExitCode::Error, format!("cannot run the build: {error}"))
+    };
+    let log = tempfile::NamedTempFile::new_in(work).map_err(failed)?;
+    let (mut output, writer) = (BufReader::new(log.reopen().map_err(failed)?), || {
+        log.as_file().try_clone().map_err(failed)
+    });
+    let mut child = tokio::process::Command::new("/bin/sh")
+        .arg("-c")
+        .arg(self_checking(line, &work.join("pipes"))?)
+        .current_dir(tree)
+        .env("REDLATCH_VERSION", version.as_str())
+        .stdin(Stdio::null())
+        .stdout(writer()?)
+        .stderr(writer()?)
+        .kill_on_drop(true)
+        .spawn()
+        .map_err(failed)?;
+    let status = loop {
+        let (ended, mut line) = (
+            world::timeout(OUTPUT_INTERVAL, child.wait()).await,
+            Vec::new(),
+        );
+        while (&mut output)
+            .take(LINE_BYTES_MAX)
+            .read_until(b'\n', &mut line)
+            .map_err(failed)?
+            > 0
+        {
+            reporter.notice(format!(
+                "  | {}",
+                escape::line(String::from_utf8_lossy(&line).trim_end())
+            ));
+            line.clear();
+        }
+        if let Ok(status) = ended {
+            break status.map_err(failed)?;
+        }
+    };
+    match status.success() {
+        true => Ok(()),
+        false => Err(Failure::new(
+            ExitCode::Error,
+            format!("the build has failed with {status}"),
+        )
+        .hint("it runs in a fresh checkout, which has only the files of the commit")),
+    }
+}
+
+/// The artifacts below `root`, and then the SBOM and the rollback plan.
+pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found; 2]), Failure> {
+    let one =
+        |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching(root, key, pattern)?) {
+            Ok([path]) => described(path),
+            Err(_) => Err(usage(&format!("{key}: several files match {pattern}"))),
+        };
+    let (sbom, plan) = (
+        one("sbom", &brief.sbom)?,
+        one("rollback_plan", &brief.rollback_plan)?,
+    );
+    let content =
+        String::from_utf8_lossy(&file::read_at_most(&sbom.1, SBOM_BYTES_MAX)?).to_ascii_lowercase();
+    if !["cyclonedx", "spdx"].iter().any(|it| content.contains(it)) {
+        return Err(usage(&format!(
+            "sbom: {} is no CycloneDX or SPDX document in UTF-8",
+            brief.sbom
+        )));
+    }
+    let mut paths = Vec::new();
+    for pattern in &brief.artifacts {
+        paths.extend(matching(root, "artifacts", pattern)?);
+    }
+    paths.sort();
+    paths.dedup();
+    paths.retain(|it| *it != sbom.1 && *it != plan.1);
+    Ok((
+        paths.into_iter().map(described).collect::<Result<_, _>>()?,
+        [sbom, plan],
+    ))
+}
+
+/// The files that a path means, whose last part is a pattern. As in a shell, hidden files do not match.
+fn matching(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure> {
+    let (folder, name) = path.split_at(path.rfind('/').map_or(0, |it| it + 1));
+    let pattern = Pattern::new(name).ok();
+    let matches =
+        |name: &str| !name.starts_with('.') && pattern.as_ref().is_some_and(|it| it.matches(name));
+    let entries = fs::read_dir(root.join(folder))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let named = entries
+        .filter(|it| matches(&it.file_name().to_string_lossy()))
+        .map(|it| it.path());
+    let files = Vec::from_iter(named.filter(|it| !it.is_dir()));
+    if files.is_empty() {
+        return Err(usage(&format!("{key}: no file matches {path}")).hint("with `build`, a file must be in the commit, or come from the build; pack a folder into an archive"));
+    }
+    Ok(files)
+}
+
+fn described(path: PathBuf) -> Result<Found, Failure> {
+    let name = word(
+        "the file",
+        &path.file_name().unwrap_or_default().to_string_lossy(),
+    )?;
+    // A pipe or a device has no size either.
+    let bytes = path.metadata().map_err(FileError::io("read", &path))?.len();
+    if bytes == 0 {
+        return Err(usage(&format!("the file {name} is empty")));
+    }
+    let digest = file::digest_file(&path)?;
+    Ok((
+        ReleaseFileV1 {
+            name,
+            digest,
+            bytes,
+        },
+        path,
+    ))
+}
+
+/// A version, or the name of a file.
+pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
+    let word = Text::new(text).ok().filter(ManifestV1::accepts_word);
+    word.ok_or_else(|| usage(&format!("{what} {text:?}: {}", BadRelease::Word)))
+}
+
+/// The in-toto statement, with a predicate of SLSA provenance v1. Without a command, it claims no build.
+fn provenance(
+    artifacts: &[Found],
+    (branch, commit): (&GitRef, &ObjectId),
+    version: &Text,
+    command: Option<&str>,
+    builder: &str,
+) -> Value {
+    let subjects = artifacts.iter().map(
+        |(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}),
+    );
+    let kind = command.map_or("supplied-files", |_| "fresh-checkout");
+    json!({
+        "_type": STATEMENT,
+        "subject": Vec::from_iter(subjects),
+        "predicateType": "https://slsa.dev/provenance/v1",
+        "predicate": {
+            "buildDefinition": {
+                "buildType": format!("urn:redlatch:build:{kind}:v1"),
+                "externalParameters": {
+                    "ref": branch.reference.as_str(),
+                    "version": version.as_str(),
+                    "command": command,
+                },
+                "resolvedDependencies": [{
+                    "name": branch.repository.as_str(),
+                    "digest": {"gitCommit": commit.to_string()},
+                }],
+            },
+            "runDetails": {"builder": {"id": builder}},
+        },
+    })
+}

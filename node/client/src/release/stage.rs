@@ -1,0 +1,187 @@
+//! What a release waits for, as one node shows it. The journal checks each act that follows from this.
+
+use redlatch_journal::evidence::{Candidate, Missing};
+use redlatch_link::exit::ExitCode;
+use redlatch_types::records::{ActionClass, ManifestV1, RedScope, ReleaseChannel};
+use redlatch_types::{IntentDigest, MissionNumber, Refusal};
+
+use super::candidates;
+use crate::approve::fetch_intent;
+use crate::authenticator::command_for_person;
+use crate::call::{called, current_report};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::in_force::InForce;
+use crate::mission::facts::{fetch_events, fetch_state};
+use crate::mission::hints::{join, position};
+use crate::mission::history::last_no;
+
+/// The next act in a release.
+pub(super) enum Stage {
+    /// The agent stores its readiness, after the event with this number.
+    Ready(u64),
+    /// Another party acts. The text says which.
+    Waiting(String),
+    /// The agent proposes a promotion, after an earlier one that has changed nothing.
+    Promote(ReleaseChannel, Option<Unpromoted>),
+    /// This promotion goes on.
+    Promoting(IntentDigest, String),
+    /// The agent completes the mission.
+    Complete,
+    /// The candidate can never be promoted, for this reason.
+    Failed(String),
+    /// Persons must end a stop, or resolve an outcome.
+    Blocked(Failure),
+    /// The mission has ended.
+    Ended,
+}
+
+/// A promotion that has ended without an effect.
+pub(super) struct Unpromoted {
+    pub(super) intent: IntentDigest,
+    pub(super) reason: String,
+    /// Whether only time or a change of the organism has ended it.
+    pub(super) is_outdated: bool,
+}
+
+impl Stage {
+    pub(super) async fn fetch(
+        client: &Client,
+        mission: MissionNumber,
+        manifest: &ManifestV1,
+    ) -> Result<Stage, Failure> {
+        let Some((summary, state)) = fetch_state(client, mission).await? else {
+            return Ok(Stage::Ended);
+        };
+        let (rules, id) = (client.in_force().await?, mission.id());
+        if matches!(
+            summary.stopped_by.parse(),
+            Ok(Refusal::RedLatched | Refusal::Frozen)
+        ) || is_stopped(&rules, manifest)
+        {
+            let failure = Failure::of_refusal(Refusal::RedLatched, "a stop covers the release");
+            return Ok(Stage::Blocked(failure.hint(
+                "redlatch red show names the cause; repeat the release after the reset",
+            )));
+        }
+        let person = |what: &str, verb: &str| {
+            let command =
+                command_for_person(client.genesis.kind, format!("redlatch mission {verb} {id}"));
+            Stage::Waiting(format!("{what}: {command}"))
+        };
+        let candidate = candidates(client)
+            .await?
+            .into_iter()
+            .find(|it| it.mission == mission);
+        let step = state.path.last().filter(|it| it.branch.is_none());
+        Ok(match (summary.next.as_str(), candidate, step) {
+            ("ready", ..) => match last_no(&fetch_events(client, mission).await?) {
+                Some(reason) => Stage::Failed(format!("declined by {reason}")),
+                None => Stage::Ready(state.head),
+            },
+            ("confirm", ..) => person("waiting for a person", "confirm"),
+            ("judge", ..) => person("the journal has called a founder", "answer"),
+            ("complete", ..) => Stage::Complete,
+            ("land", Some(candidate), Some(step)) => {
+                let channel = match candidate.promoted.contains_key(&ReleaseChannel::Canary) {
+                    true => ReleaseChannel::Stable,
+                    false => ReleaseChannel::Canary,
+                };
+                match (of_results(&candidate), step.landing) {
+                    (Some(stage), _) => stage,
+                    (None, Some(intent)) => of_promotion(client, &rules, channel, intent).await?,
+                    (None, None) => Stage::Promote(channel, None),
+                }
+            }
+            _ => Stage::Waiting(position(&summary, &state)),
+        })
+    }
+
+    /// The stage, for people. `None` after the mission's end.
+    pub(super) fn sentence(&self, manifest: &ManifestV1) -> Option<String> {
+        let repeat = format!(
+            "the agent repeats redlatch release new {}",
+            manifest.version
+        );
+        Some(match self {
+            Stage::Waiting(text) | Stage::Promoting(_, text) => text.clone(),
+            Stage::Ready(_) | Stage::Complete => repeat,
+            Stage::Promote(channel, None) => format!("{channel} is due: {repeat}"),
+            Stage::Promote(_, Some(it)) => format!("{}; to try again, {repeat}", it.reason),
+            Stage::Failed(reason) => format!("{reason}; to end the mission, {repeat}"),
+            Stage::Blocked(it) => format!("{}: {}", it.text, it.hint.as_deref().unwrap_or(&repeat)),
+            Stage::Ended => return None,
+        })
+    }
+}
+
+/// Whether a stop keeps the gates from running, although it does not cover the mission.
+fn is_stopped(rules: &InForce, manifest: &ManifestV1) -> bool {
+    let terms = &manifest.terms;
+    rules
+        .grounds
+        .iter()
+        .flat_map(|it| &it.scopes)
+        .any(|scope| match scope {
+            RedScope::Repository(it) => [&terms.realm, &terms.branch.repository].contains(&it),
+            other => *other == RedScope::ActionClass(ActionClass::ReleasePromote),
+        })
+}
+
+/// `None` once the required gates and the review have passed.
+fn of_results(candidate: &Candidate) -> Option<Stage> {
+    let terms = &candidate.manifest.terms;
+    Some(match candidate.check_passed().err()? {
+        Missing::GateNotRun(gate) => Stage::Waiting(format!(
+            "waiting for gate {gate} ({} of {}) on {}",
+            candidate.gates.len() + 1,
+            terms.required().count(),
+            join(&terms.runners)
+        )),
+        Missing::ReviewNotRun => Stage::Waiting(format!(
+            "waiting for the review by {}",
+            join(&terms.reviewers)
+        )),
+        failed => Stage::Failed(failed.to_string()),
+    })
+}
+
+async fn of_promotion(
+    client: &Client,
+    rules: &InForce,
+    channel: ReleaseChannel,
+    intent: IntentDigest,
+) -> Result<Stage, Failure> {
+    let report = current_report(client, intent).await?;
+    let call = called(&report);
+    let reason = format!("promotion to {channel}: {}: {}", call.state, call.detail);
+    let is_outdated = match call.state.as_str() {
+        "voided" | "expired" => true,
+        "refused" | "committed" => {
+            fetch_intent(client, intent).await?.autonomy_epoch < rules.epoch.autonomy_epoch
+        }
+        _ => false,
+    };
+    Ok(match call.state.as_str() {
+        "declined" => Stage::Failed(reason),
+        "outcome_unknown" => Stage::Blocked(Failure {
+            hint: report.next,
+            ..Failure::new(ExitCode::Indeterminate, reason)
+        }),
+        "done" => Stage::Promoting(intent, "the promotion is done".to_owned()),
+        _ if call.waits_for_persons() => {
+            let command =
+                command_for_person(client.genesis.kind, format!("redlatch approve {intent}"));
+            Stage::Promoting(intent, format!("{channel} waits for persons: {command}"))
+        }
+        _ if call.is_open() && !is_outdated => Stage::Promoting(intent, reason),
+        _ => Stage::Promote(
+            channel,
+            Some(Unpromoted {
+                intent,
+                reason,
+                is_outdated,
+            }),
+        ),
+    })
+}

@@ -1,0 +1,116 @@
+//! Tests of briefs and of the files that they name. tests/checks/releases.rs has a whole release.
+
+use std::fs;
+
+use redlatch_kit::id;
+use redlatch_types::records::{GitRef, ReleaseTermsV1};
+use redlatch_types::{Digest, Refusal};
+
+use super::*;
+
+const BRIEF: &str = "name = 'app'\nartifacts = ['dist/*', './dist/app.tar']\nsbom = 'dist/sbom.json'\nrollback_plan = 'PLAN'\n\
+                     [[gates]]\nname = 'rehearsal'\ncommand = 'ls'\n[[gates]]\nname = 'windows'\n";
+
+fn read(text: &str) -> Result<Brief, Failure> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, text).unwrap();
+    Brief::read(file.path())
+}
+
+fn terms(text: &str) -> Result<ReleaseTermsV1, Failure> {
+    read(text)?.applied_to(ReleaseTermsV1 {
+        name: id("app"),
+        branch: GitRef {
+            repository: id("demo"),
+            reference: Text::lossy("refs/heads/main"),
+        },
+        realm: id("ops"),
+        gates: Vec::new(),
+        rehearsal: id("rehearsal"),
+        final_gate: id("final"),
+        time_limit_seconds: 60,
+        runners: vec![id("runner")],
+        reviewers: vec![id("reviewer")],
+        hosts: Vec::new(),
+    })
+}
+
+#[test]
+fn names_the_mistake_in_a_brief() {
+    let saved_on_windows = format!("\u{feff}{BRIEF}").replace('\n', "\r\n");
+    assert_eq!(terms(&saved_on_windows).unwrap(), terms(BRIEF).unwrap());
+    for (old, new, reason) in [
+        ("rollback_plan = 'PLAN'", "", "rollback_plan is missing"),
+        (
+            "command = 'ls'",
+            "",
+            "rehearsal must be a gate with a command",
+        ),
+        ("command", "comand", "comand"),
+        (
+            "'ls'",
+            "'true'",
+            "gate rehearsal: the command prints nothing",
+        ),
+        ("'windows'", "'final'", "a name of its own"),
+        (
+            "sbom =",
+            "build = \"false\\nls\"\nsbom =",
+            "build must be one line",
+        ),
+    ] {
+        let failure = terms(&BRIEF.replace(old, new)).unwrap_err();
+        assert!(failure.text.contains(reason), "{failure}");
+    }
+}
+
+#[test]
+fn a_brief_takes_its_defaults_from_the_rule_and_cannot_contradict_it() {
+    let rule = [terms(BRIEF).unwrap()];
+    assert_eq!(read(BRIEF).unwrap().ratified(&rule).unwrap(), rule[0]);
+    for other in [
+        BRIEF.replace("'ls'", "'echo ok'"),
+        BRIEF.replace("'app'", "'other'"),
+        format!("reviewers = ['friend']\n{BRIEF}"),
+    ] {
+        assert_eq!(
+            read(&other).unwrap().ratified(&rule).unwrap_err().refusal,
+            Some(Refusal::NotMeasured)
+        );
+    }
+}
+
+#[test]
+fn lists_each_file_once_and_names_an_unusable_one() {
+    let collect = |changed: (&str, &str), brief: &str| {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir_all(root.path().join("dist/folder")).unwrap();
+        for (name, content) in [
+            ("dist/app.tar", "app"),
+            ("dist/sbom.json", r#"{"bomFormat": "CycloneDX"}"#),
+            ("PLAN", "go back"),
+            changed,
+        ] {
+            fs::write(root.path().join(name), content).unwrap();
+        }
+        build::collect(&read(brief).unwrap(), root.path())
+    };
+    let (artifacts, _) = collect(("dist/.gitignore", "*"), BRIEF).unwrap();
+    assert_eq!(
+        Vec::from_iter(artifacts.iter().map(|it| it.0.digest)),
+        [Digest::of(b"app")]
+    );
+    for (changed, brief, reason) in [
+        (("PLAN", ""), BRIEF, "PLAN is empty"),
+        (("dist/sbom.json", "{}"), BRIEF, "no CycloneDX or SPDX"),
+        (("dist/-rf", "x"), BRIEF, "\"-rf\""),
+        (
+            ("x", "x"),
+            &BRIEF.replace("app.tar", "*.deb"),
+            "no file matches ./dist/*.deb",
+        ),
+    ] {
+        let failure = collect(changed, brief).unwrap_err();
+        assert!(failure.text.contains(reason), "{failure}");
+    }
+}

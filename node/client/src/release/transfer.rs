@@ -1,0 +1,159 @@
+//! Sends the files of a candidate to the effector, and fetches them. Only one piece is in memory at a time.
+
+use std::fs::{File, Permissions};
+use std::io::{Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::FileError;
+use redlatch_proto::v1;
+use redlatch_types::records::{ManifestV1, ReleaseFileV1};
+use redlatch_types::{Digest, Name, Refusal};
+use sha2::{Digest as _, Sha256};
+use tempfile::NamedTempFile;
+
+use super::build::word;
+use crate::call::effector::Effector;
+use crate::client::Client;
+use crate::environment::blocking;
+use crate::failure::Failure;
+
+/// Most bytes of a file in one message.
+pub const PIECE_BYTES_MAX: u64 = 1 << 20;
+
+/// The files at the effector of one realm.
+pub(crate) struct Store(Effector);
+
+impl Client {
+    /// Fetches all files of a candidate into an existing folder.
+    ///
+    /// # Errors
+    /// [`Failure`], with [`Refusal::CandidateMismatch`] if the effector has other bytes than the manifest names.
+    pub async fn fetch_release_files(
+        &self,
+        manifest: &ManifestV1,
+        folder: &Path,
+    ) -> Result<(), Failure> {
+        let store = Store::of(self, &manifest.terms.realm).await?;
+        for file in Vec::from_iter(manifest.files()) {
+            store.save(file, folder).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Store {
+    pub(crate) async fn of(client: &Client, realm: &Name) -> Result<Store, Failure> {
+        let client = &client.for_call().await?;
+        Ok(Store(
+            Effector::of(client, &client.in_force().await?, realm).await?,
+        ))
+    }
+
+    fn unusable(&self) -> Failure {
+        Failure::new(
+            ExitCode::Error,
+            format!(
+                "the effector of {} has given an unusable answer",
+                self.0.realm
+            ),
+        )
+        .hint("read its log, and run the command again")
+    }
+
+    /// The digest of the definition that promotes a release.
+    pub(super) async fn promoter(&self, release: &Name) -> Result<Digest, Failure> {
+        let answer = self.0.ask_for_files(|mut it| {
+            let release = release.to_string();
+            async move { it.promoter(v1::PromoterRequest { release }).await }
+        });
+        answer
+            .await?
+            .definition_digest
+            .try_into()
+            .map(Digest)
+            .map_err(|_| self.unusable())
+    }
+
+    /// Sends what the effector lacks of a file.
+    pub(super) async fn put(&self, file: &ReleaseFileV1, path: &Path) -> Result<(), Failure> {
+        let mut source = File::open(path).map_err(FileError::io("read", path))?;
+        let mut request = v1::PutArtifactRequest {
+            digest: file.digest.0.to_vec(),
+            size: file.bytes,
+            offset: 0,
+            piece: Vec::new(),
+        };
+        loop {
+            let answer = self.0.ask_for_files(|mut it| {
+                let request = request.clone();
+                async move { it.put(request).await }
+            });
+            let stored = answer.await?.stored;
+            if stored == file.bytes {
+                return Ok(());
+            } else if stored > file.bytes || stored < request.offset + request.piece.len() as u64 {
+                return Err(self.unusable());
+            }
+            request.offset = stored;
+            request.piece.clear();
+            let read = blocking(|| {
+                source.seek(SeekFrom::Start(stored))?;
+                (&mut source)
+                    .take(PIECE_BYTES_MAX.min(file.bytes - stored))
+                    .read_to_end(&mut request.piece)
+            });
+            if read.map_err(FileError::io("read", path))? == 0 {
+                return Err(Failure::new(
+                    ExitCode::Error,
+                    format!("{} has changed while it was sent", file.name),
+                ));
+            }
+        }
+    }
+
+    /// Writes the content of a file. The caller discards it after an error.
+    pub(crate) async fn get(
+        &self,
+        file: &ReleaseFileV1,
+        target: &mut (impl Write + Send),
+    ) -> Result<(), Failure> {
+        let (mut hash, mut offset) = (Sha256::new(), 0);
+        while offset < file.bytes {
+            let answer = self.0.ask_for_files(move |mut it| {
+                let digest = file.digest.0.to_vec();
+                async move { it.get(v1::GetArtifactRequest { digest, offset }).await }
+            });
+            let piece = answer.await?.piece;
+            if piece.is_empty() {
+                break;
+            }
+            hash.update(&piece);
+            offset += piece.len() as u64;
+            blocking(|| target.write_all(&piece))
+                .map_err(FileError::io("write", Path::new(file.name.as_str())))?;
+        }
+        if (Digest(hash.finalize().into()), offset) == (file.digest, file.bytes) {
+            return Ok(());
+        }
+        let text = format!(
+            "{} at the effector of {} differs from the manifest",
+            file.name, self.0.realm
+        );
+        Err(Failure::of_refusal(Refusal::CandidateMismatch, text)
+            .hint("tell the effector's operator"))
+    }
+
+    /// A file gets its name only once it has the manifest's digest.
+    async fn save(&self, file: &ReleaseFileV1, folder: &Path) -> Result<(), Failure> {
+        let path = folder.join(word("the file", file.name.as_str())?.as_str());
+        let mut fetched = NamedTempFile::new_in(folder).map_err(FileError::io("write", &path))?;
+        self.get(file, &mut fetched).await?;
+        let kept = fetched
+            .persist(&path)
+            .map_err(|it| it.error)
+            .and_then(|it| it.set_permissions(Permissions::from_mode(0o644)));
+        Ok(kept.map_err(FileError::io("write", &path))?)
+    }
+}

@@ -1,0 +1,203 @@
+//! The files of release candidates. Each caller has a folder, so no caller can disturb the upload of another.
+//!
+//! ```text
+//!   artifacts/SUBJECT/DIGEST.part ── complete, and has its digest ──▶ artifacts/SUBJECT/DIGEST
+//! ```
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+
+use redlatch_client::release::PIECE_BYTES_MAX;
+use redlatch_link::file::{self, FileError};
+use redlatch_types::limits::RELEASE_BYTES_MAX;
+use redlatch_types::records::CallInputV1;
+use redlatch_types::{Digest, SubjectId};
+
+use crate::actions::to_text;
+use crate::folder::{entries, file_name, is_old, now};
+
+/// Most bytes of one caller's files. Each file counts as at least [`FILE_BYTES_MIN`].
+const CALLER_BYTES_MAX: u64 = 2 * RELEASE_BYTES_MAX;
+const FILE_BYTES_MIN: u64 = 4 << 20;
+
+/// Why the effector does not take a piece.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum NotStored {
+    /// The piece is too large, or ends after the file.
+    Piece,
+    /// The caller's folder is full.
+    Limit,
+    /// The whole file has another digest, and is dropped.
+    OtherDigest,
+    /// An error of the disk, for the log.
+    Disk(String),
+}
+
+impl<E: std::error::Error> From<E> for NotStored {
+    fn from(error: E) -> NotStored {
+        NotStored::Disk(to_text(error))
+    }
+}
+
+pub(crate) struct Artifacts(pub(crate) PathBuf);
+
+impl Artifacts {
+    /// Appends a piece if it is the next one. Returns how many bytes are stored. A complete file is durable.
+    pub(crate) fn put(
+        &self,
+        caller: &SubjectId,
+        (digest, size): (Digest, u64),
+        offset: u64,
+        piece: &[u8],
+    ) -> Result<u64, NotStored> {
+        let length = piece.len() as u64;
+        if length > PIECE_BYTES_MAX || offset.saturating_add(length) > size {
+            return Err(NotStored::Piece);
+        }
+        let folder = self.0.join(file_name(caller.as_str()));
+        file::create_private_folder(&folder)?;
+        let lock = File::open(&folder)?;
+        lock.lock()?;
+        let whole = folder.join(digest.to_string());
+        // A new upload replaces a damaged file.
+        if whole.exists() && keep_if_intact(&whole, digest)? {
+            return Ok(whole.metadata()?.len());
+        }
+        let part = whole.with_extension("part");
+        let others = entries(&folder)
+            .filter(|it| it.path() != part)
+            .filter_map(|it| it.metadata().ok());
+        if others
+            .map(|it| it.len().max(FILE_BYTES_MIN))
+            .fold(size, u64::saturating_add)
+            > CALLER_BYTES_MAX
+        {
+            return Err(NotStored::Limit);
+        }
+        let mut target = File::options().append(true).create(true).open(&part)?;
+        if target.metadata()?.len() == offset {
+            target.write_all(piece)?;
+        }
+        let stored = target.metadata()?.len();
+        if stored >= size {
+            if !keep_if_intact(&part, digest)? {
+                return Err(NotStored::OtherDigest);
+            }
+            target.sync_all()?;
+            fs::rename(&part, &whole)?;
+            [&whole, &folder, &self.0]
+                .into_iter()
+                .try_for_each(|it| file::sync_folder(it))?;
+        }
+        Ok(stored)
+    }
+
+    /// The copy of a file that was hashed last.
+    fn find(&self, digest: Digest) -> Option<PathBuf> {
+        let copies = entries(&self.0).map(|it| it.path().join(digest.to_string()));
+        let dated = copies.filter_map(|it| Some((it.metadata().ok()?.modified().ok()?, it)));
+        dated.max().map(|(_, it)| it)
+    }
+
+    /// A piece of a file. `None` without that file.
+    pub(crate) fn get(&self, digest: Digest, offset: u64) -> Option<io::Result<Vec<u8>>> {
+        self.find(digest).map(|path| {
+            let (mut source, mut piece) = (File::open(path)?, Vec::new());
+            source.seek(SeekFrom::Start(offset.min(CALLER_BYTES_MAX)))?;
+            source.take(PIECE_BYTES_MAX).read_to_end(&mut piece)?;
+            Ok(piece)
+        })
+    }
+
+    /// Copies a file into a program's folder. Returns whether that copy is what the manifest names (M1-I10).
+    pub(crate) fn copy(&self, listed: &CallInputV1, folder: &Path) -> Result<bool, FileError> {
+        let Some(source) = self.find(listed.digest) else {
+            return Ok(false);
+        };
+        file::create_private_folder(folder)?;
+        let copy = folder.join(listed.name.as_str());
+        let bytes = fs::copy(source, &copy).map_err(FileError::io("write", &copy))?;
+        Ok(bytes == listed.bytes && file::digest_file(&copy)? == listed.digest)
+    }
+
+    /// Removes the old files, except those with these digests. The next call tries again what fails.
+    pub(crate) fn remove_old(&self, needed: &[Digest]) {
+        for entry in entries(&self.0)
+            .flat_map(|it| entries(&it.path()))
+            .filter(is_old)
+        {
+            let digest = entry.file_name().to_str().and_then(|it| it.parse().ok());
+            if digest.is_none_or(|it| !needed.contains(&it)) {
+                let _ = fs::remove_file(entry.path());
+            }
+        }
+    }
+}
+
+/// Renews the age of a file that has this digest, and removes any other.
+fn keep_if_intact(path: &Path, digest: Digest) -> Result<bool, NotStored> {
+    let is_intact = file::digest_file(path)? == digest;
+    match is_intact {
+        true => File::open(path)?.set_modified(now())?,
+        false => fs::remove_file(path)?,
+    }
+    Ok(is_intact)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    #[test]
+    fn an_upload_can_be_repeated_and_is_kept_only_with_its_digest() {
+        let state = tempfile::tempdir().unwrap();
+        let (store, digest) = (Artifacts(state.path().to_owned()), Digest::of(b"abcd"));
+        let put = |caller: &str, offset, piece: &str| {
+            store.put(
+                &caller.parse().unwrap(),
+                (digest, 4),
+                offset,
+                piece.as_bytes(),
+            )
+        };
+        for (caller, offset, piece, expected) in [
+            ("robin", 2, "cd", Ok(0)),
+            ("robin", 0, "ab", Ok(2)),
+            ("robin", 0, "ab", Ok(2)),
+            ("robin", 2, "cde", Err(NotStored::Piece)),
+            ("sam", 0, "abcx", Err(NotStored::OtherDigest)),
+            ("sam", 0, "", Ok(0)),
+        ] {
+            assert_eq!(
+                put(caller, offset, piece),
+                expected,
+                "{caller} {offset} {piece}"
+            );
+            assert!(store.get(digest, 0).is_none());
+        }
+        assert_eq!([put("robin", 2, "cd"), put("robin", 0, "")], [Ok(4), Ok(4)]);
+        assert_eq!(store.get(digest, 1).unwrap().unwrap(), b"bcd");
+        let large = (Digest::ZERO, CALLER_BYTES_MAX);
+        assert_eq!(
+            store.put(&"robin".parse().unwrap(), large, 0, b""),
+            Err(NotStored::Limit)
+        );
+
+        let path = store.find(digest).unwrap();
+        fs::write(&path, "abcx").unwrap();
+        assert_eq!(
+            [put("robin", 0, ""), put("robin", 0, "abcd")],
+            [Ok(0), Ok(4)]
+        );
+
+        store.remove_old(&[]);
+        File::open(&path).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        store.remove_old(&[digest]);
+        assert!(path.exists());
+        store.remove_old(&[]);
+        assert!(!path.exists());
+    }
+}
