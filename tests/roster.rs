@@ -1,9 +1,9 @@
 //! Tests changes of the nodes on real processes: a node joins, is promoted, leaves, and returns
-//! after it has lost its disk.
+//! after it has lost its disk. The roster lists builds.
 
 use redlatch_tests::cluster::STEP_TIMEOUT;
-use redlatch_tests::eventually;
 use redlatch_tests::organism::Organism;
+use redlatch_tests::{binary, eventually};
 
 const USAGE: i32 = 2;
 const REFUSED: i32 = 3;
@@ -146,4 +146,47 @@ fn a_node_with_a_wiped_disk_is_refused_and_comes_back_by_rejoin_and_promote() {
     organism.stop("n1");
     organism.start_again("n1");
     assert!(is_voter(&organism, "n1"));
+}
+
+/// Waits until an agent's `status` names exactly these parties, and the metrics count as many.
+#[track_caller]
+fn await_unlisted(organism: &Organism, expected: &[&str]) {
+    let count = f64::from(u8::try_from(expected.len()).expect("a few"));
+    eventually(&format!("unlisted: {expected:?}"), STEP_TIMEOUT, || {
+        let status = organism.tool_as("agent", &[], &["status"]).json();
+        let names = status["unlisted_builds"]
+            .as_array()?
+            .iter()
+            .filter_map(|it| it["name"].as_str());
+        let counts =
+            ["n1", "n2", "n3"].map(|it| organism.metric(it, "redlatch_builds_unlisted_count"));
+        let is_counted = counts.iter().sum::<f64>().total_cmp(&count).is_eq();
+        (Vec::from_iter(names) == expected && is_counted).then_some(())
+    });
+}
+
+#[test]
+fn a_build_raises_the_alarm_only_while_its_role_has_a_list_without_it() {
+    let mut organism = Organism::start("builds");
+    let other = "ab".repeat(32);
+    organism.propose_and_approve(&["builds", "--verifier", &other]);
+    await_unlisted(&organism, &["v1", "v2", "v3", "v4"]);
+    organism.stop("v1");
+    organism.start_again("v1");
+
+    let verifier = binary("redlatch-verifier").display().to_string();
+    organism.propose_and_approve(&["builds", "--verifier", &verifier, "--node", &other]);
+    await_unlisted(&organism, &["n1", "n2", "n3"]);
+    // The quorum keeps its key, and the alarm stops nothing.
+    organism
+        .land(&organism.commit("listed"), 60)
+        .assert_exit(0, &[]);
+    organism
+        .tool(&["status"])
+        .assert_exit(0, &["UNLISTED BUILD on node n2", "propose builds --node"]);
+    let lists = organism.tool(&["-o", "json", "upgrade", "check"]).json();
+    assert_eq!(lists["node_builds"], serde_json::json!([other]));
+
+    organism.propose_and_approve(&["builds", "--node", "any"]);
+    await_unlisted(&organism, &[]);
 }

@@ -40,6 +40,12 @@ groups:
         annotations:
           summary: "A ref has moved without its gate, or a forge does not show its protection"
           description: "`redlatch status` says what has happened. docs/operate/gate.md says how to go on."
+      - alert: RedlatchMeasuringFailed
+        expr: redlatch_runner_is_measuring_failed == 1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} cannot measure agents or report their errors"
+          description: "Its /readyz says why. An agent with too many errors may keep its tier."
   - name: redlatch-settings
     rules:
       - alert: RedlatchSettingHasNoEffect
@@ -47,6 +53,12 @@ groups:
         annotations:
           summary: "A setting of {{ $labels.instance }} cannot do what it says, such as a rule that forbids nothing"
           description: "`config check` on that host names the setting, and what to write."
+      - alert: RedlatchBuildUnlisted
+        # Only the leader counts the verifiers. The window keeps the alert through a change of the leader.
+        expr: max(max_over_time(redlatch_builds_unlisted_count[2m])) > 0
+        annotations:
+          summary: "A node or verifier runs a build that is not in the roster's list"
+          description: "`redlatch status` names it. docs/operate/upgrade.md says what to do."
   - name: redlatch-backup
     # These metrics come from the node exporter of the host that saves the journal, with its systemd collector.
     rules:

@@ -3,7 +3,10 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use redlatch_link::build_id::build_id;
 use redlatch_link::transport::Credentials;
+use redlatch_model::builds;
+use redlatch_proto::v1;
 use redlatch_raft::engine::Engine;
 use redlatch_raft::node::{RaftMetrics, RaftNode};
 use redlatch_types::records::RosterV1;
@@ -84,6 +87,15 @@ impl<E> NodeContext<E> {
 }
 
 impl<E: Engine> NodeContext<E> {
+    /// Compares the build of this node with the roster, and those of the verifiers while it leads.
+    pub(crate) fn unlisted_builds(&self, own_id: NodeId) -> Vec<v1::UnlistedBuild> {
+        let parties = self.parties.get().filter(|_| self.raft.leads());
+        let verifiers = parties.map(|it| it.builds()).unwrap_or_default();
+        let own = (own_id, build_id());
+        self.raft
+            .read(|state| builds::unlisted(&state.authority, own, &verifiers))
+    }
+
     /// A node's name in the roster in force.
     pub(crate) fn name_of(&self, id: NodeId) -> Option<String> {
         let in_force = self.raft.read(|state| {

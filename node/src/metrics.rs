@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use redlatch_proto::answer::NoAnswer;
-use redlatch_proto::v1::SubmitResponse;
+use redlatch_proto::v1::{SubmitResponse, UnlistedBuild};
 use redlatch_raft::bumps::BumpCause;
 use redlatch_raft::node::{RaftMetrics, RaftRole};
 use redlatch_service::diagnostics::{
@@ -45,6 +45,7 @@ const STORE_LIMIT: GaugeName = GaugeName::new("redlatch_store_limit_bytes");
 const MOVED: GaugeName = GaugeName::new("redlatch_journal_moved_leaves");
 const ARCHIVE: GaugeName = GaugeName::new("redlatch_archive_is_usable");
 const GRANTS: GaugeName = GaugeName::new("redlatch_grants_running_out_count");
+const BUILDS: GaugeName = GaugeName::new("redlatch_builds_unlisted_count");
 
 /// The node's metrics. Clones share them.
 #[derive(Clone)]
@@ -63,6 +64,7 @@ pub(crate) struct NodeMetrics {
     stops: [Gauge; 6],
     disk: [Gauge; 4],
     grants_running_out: Gauge,
+    unlisted_builds: Gauge,
     /// How often this node has stopped answering its leader: because of a RED that the leader does
     /// not latch, and because of state time that stands still.
     grievances: [Counter; 2],
@@ -135,15 +137,13 @@ impl NodeMetrics {
             ),
             decision_seconds: [decision("decided"), decision("abstained")],
             grants_running_out: gauge(GRANTS, "Grants that need a renewal."),
+            unlisted_builds: gauge(BUILDS, "Parties whose build is not in its list."),
             journal: [
                 gauge(APPENDED, "Index of the last entry in the log."),
                 gauge(APPLIED, "Index of the last applied entry."),
                 gauge(LEAVES, "Leaves of the journal."),
                 gauge(COSIGNED, "Leaves under the highest head with a majority."),
-                gauge(
-                    WITNESSED,
-                    "Leaves under the highest head that the witnesses have cosigned.",
-                ),
+                gauge(WITNESSED, "Leaves under the highest witnessed head."),
                 gauge(STATE_TIME, "State time, milliseconds since 1970."),
             ],
             raft: [
@@ -204,6 +204,12 @@ impl NodeMetrics {
     /// Counts a change of leader.
     pub(crate) fn leader_changed(&self) {
         self.leader_changes.increment();
+    }
+
+    /// Counts the builds that raise the alarm.
+    pub(crate) fn builds_compared(&self, unlisted: &[UnlistedBuild]) {
+        self.unlisted_builds
+            .set(unlisted.iter().filter(|it| it.is_certain).count());
     }
 
     /// Updates the gauges.

@@ -358,6 +358,8 @@ async fn report<E: Engine>(
             (governance.is_some(), values)
         });
         context.metrics.update(&metrics, values);
+        let unlisted = context.unlisted_builds(metrics.node_id);
+        context.metrics.builds_compared(&unlisted);
         set(&conditions.genesis, has_genesis, || {
             let waits_for = beginning.waits_for();
             waits_for.unwrap_or_else(|| "not applied yet".to_owned())

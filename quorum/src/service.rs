@@ -248,6 +248,7 @@ impl<S: Store> Verifier for VerifierService<S> {
             public_key_package: package.map(|it| it.to_canonical()),
             can_sign: self.0.signer.can_sign().await,
             evaluation_ms: self.0.signer.evaluation_ms(),
+            build_id: build_id().to_owned(),
         }))
     }
 

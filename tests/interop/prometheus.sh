@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prometheus accepts the alerting rules and every query of the Grafana board, and a stop that does not end raises its
-# alert. Needs `promtool` in PATH.
+# Prometheus accepts the alerting rules and every query of the Grafana board. A stop that does not end and an unlisted
+# build raise their alerts. Needs `promtool` in PATH.
 set -euo pipefail
 config="$(cd "$(dirname "${BASH_SOURCE[0]}")/../../deploy/config" && pwd)"
 work="$(mktemp -d)"
@@ -28,5 +28,23 @@ tests:
         exp_alerts:
           - exp_annotations:
               summary: A RED is not latched, or its stop is not complete, after 30 seconds
+  - interval: 1m
+    input_series:
+      - series: redlatch_builds_unlisted_count{instance="n1"}
+        values: 0 0 1 0 0 0 0 0
+      - series: redlatch_builds_unlisted_count{instance="n2"}
+        values: 0 0 0 0 1 0 0 0
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RedlatchBuildUnlisted
+      # No node leads in this minute.
+      - eval_time: 3m
+        alertname: RedlatchBuildUnlisted
+        exp_alerts:
+          - exp_annotations:
+              summary: A node or verifier runs a build that is not in the roster's list
+              description: "\`redlatch status\` names it. docs/operate/upgrade.md says what to do."
+      - eval_time: 7m
+        alertname: RedlatchBuildUnlisted
 END
 promtool test rules test.yml

@@ -51,6 +51,12 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
         upgrade.feature_level, upgrade.supported_level
     );
     let mut lines = vec![("feature level", level)];
+    for (name, builds) in [
+        ("listed for nodes", &upgrade.node_builds),
+        ("listed for verifiers", &upgrade.verifier_builds),
+    ] {
+        lines.extend(builds.iter().map(|it| (name, it.clone())));
+    }
     lines.extend(
         upgrade
             .obstacles

@@ -69,6 +69,15 @@ fn text(report: &Status) -> String {
     text.push_str(&nodes_table(&report.nodes));
     text.push('\n');
     text.push_str(&pins_text(&report.parties));
+    for it in &report.unlisted_builds {
+        let [role, name, build] = [&it.role, &it.name, &it.build_id].map(|it| escape::value(it));
+        let remedy =
+            format!("if you have installed it, run redlatch propose builds --{role} {build}");
+        text.push_str(&match it.is_certain {
+            true => format!("UNLISTED BUILD on {role} {name}; {remedy}\n"),
+            false => format!("cannot compare the build of {role} {name}, because the roster has only the digest of its list; {remedy}\n"),
+        });
+    }
     for drift in &report.drifts {
         let (name, what) = (&drift.repository, escape::line(&drift.text));
         text.push_str(&match drift.kind.as_str() {

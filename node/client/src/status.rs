@@ -19,7 +19,7 @@ use redlatch_types::Name;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::records::{OutcomeKind, RosterNode};
 
-use crate::answer::{Decimal, Drift, Node, PendingRollback, State, Status};
+use crate::answer::{Decimal, Drift, Node, PendingRollback, State, Status, UnlistedBuild};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -279,21 +279,8 @@ fn judge(
         live_transactions: newest.live_transactions.into(),
         stops,
         rollbacks: newest.rollbacks.into_iter().map(pending_rollback).collect(),
-        drifts: newest
-            .drifts
-            .into_iter()
-            .map(
-                |v1::Drift {
-                     repository,
-                     kind,
-                     text,
-                 }| Drift {
-                    repository,
-                    kind,
-                    text,
-                },
-            )
-            .collect(),
+        drifts: newest.drifts.into_iter().map(drift).collect(),
+        unlisted_builds: unlisted_builds(answered()),
         unsettled: newest.unsettled,
         nodes,
         ..Status::default()
@@ -311,6 +298,31 @@ fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
             let now = status.clock_ms.max(status.state_time_ms);
             let age = now.saturating_sub(proven_at);
             (Some(age), age <= PROOF_TEST_AGE_MS_MAX)
+        }
+    }
+}
+
+fn drift(it: v1::Drift) -> Drift {
+    Drift {
+        repository: it.repository,
+        kind: it.kind,
+        text: it.text,
+    }
+}
+
+/// Lists a party once, also if two nodes believe that they lead.
+fn unlisted_builds<'a>(answers: impl Iterator<Item = &'a ClusterResponse>) -> Vec<UnlistedBuild> {
+    let reported = answers.flat_map(|it| it.unlisted_builds.clone());
+    Vec::from_iter(BTreeSet::from_iter(reported.map(UnlistedBuild::from)))
+}
+
+impl From<v1::UnlistedBuild> for UnlistedBuild {
+    fn from(it: v1::UnlistedBuild) -> UnlistedBuild {
+        UnlistedBuild {
+            role: it.role,
+            name: it.name,
+            build_id: it.build_id,
+            is_certain: it.is_certain,
         }
     }
 }

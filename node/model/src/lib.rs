@@ -11,6 +11,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod builds;
 pub mod config;
 pub mod gates;
 pub mod settings;

@@ -105,6 +105,8 @@ struct VerifierLinks {
     client: VerifierConnection,
     /// A probe never waits behind ballots on this one.
     probe: Link,
+    /// The build that it has reported last. `None` before its first answer.
+    build_id: Option<String>,
 }
 
 impl VerifierLinks {
@@ -122,6 +124,7 @@ impl VerifierLinks {
             address: address.to_owned(),
             client: VerifierClient::with_interceptor(link.channel(), link.interceptor()),
             probe: connect()?,
+            build_id: None,
         };
         Ok((verifier, links))
     }
@@ -223,7 +226,7 @@ impl PartyClients {
             return VerifierStatus::Silent;
         };
         let answer = answer.into_inner();
-        self.note_evaluation_time(verifier, &answer);
+        self.note_key_response(verifier, &answer);
         let bytes = answer.public_key_package.filter(|_| answer.can_sign);
         let package = bytes.and_then(|it| PublicKeyPackageV1::from_canonical(&it).ok());
         package.map_or(VerifierStatus::NotReady, VerifierStatus::Ready)
@@ -247,7 +250,7 @@ impl PartyClients {
                 let call = world::timeout(READ_DEADLINE, client.key(v1::KeyRequest {})).await;
                 let answer = call.ok().and_then(Result::ok);
                 answer
-                    .map(|it| self.note_evaluation_time(id, it.get_ref()))
+                    .map(|it| self.note_key_response(id, it.get_ref()))
                     .is_some()
             }
         };
@@ -258,13 +261,24 @@ impl PartyClients {
                 .is_some_and(|at| at.elapsed() < READ_DEADLINE)
     }
 
-    fn note_evaluation_time(&self, verifier: &VerifierId, answer: &v1::KeyResponse) {
+    fn note_key_response(&self, verifier: &VerifierId, answer: &v1::KeyResponse) {
+        if let Some(links) = self.verifiers().get_mut(verifier) {
+            links.build_id = Some(answer.build_id.clone());
+        }
         let needed = Duration::from_millis(answer.evaluation_ms.min(EVALUATION_MS_MAX));
         let mut times = self
             .extra_times
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         times.insert(verifier.clone(), needed.saturating_sub(EVALUATION_USUAL));
+    }
+
+    /// The build that each verifier has reported last. Only the leader asks regularly.
+    pub(crate) fn builds(&self) -> BTreeMap<VerifierId, String> {
+        self.verifiers()
+            .iter()
+            .filter_map(|(id, it)| Some((id.clone(), it.build_id.clone()?)))
+            .collect()
     }
 
     /// How much longer than usual the slowest verifier may evaluate.

@@ -146,6 +146,7 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
             .unwrap_or_default(),
         disk: disk_note(context, &metrics),
         supported_level: context.feature_level,
+        unlisted_builds: context.unlisted_builds(node_id),
         ..v1::ClusterResponse::default()
     };
     context

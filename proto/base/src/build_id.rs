@@ -19,6 +19,10 @@ const CHUNK_BYTES: usize = 1 << 16;
 /// Computed on first use.
 pub fn build_id() -> &'static str {
     static ID: OnceLock<String> = OnceLock::new();
+    // A simulated process has no executable of its own.
+    if cfg!(madsim) {
+        return "unknown";
+    }
     ID.get_or_init(|| {
         platform::running_executable()
             .and_then(|path| build_id_of(&path))

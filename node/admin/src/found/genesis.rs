@@ -15,13 +15,14 @@ use redlatch_link::exit::ExitCode;
 use redlatch_service::pins::{self, SentinelPolicy};
 use redlatch_types::pins::any_build;
 use redlatch_types::records::{
-    ActorKind, AttestationClass, ClientIdentityV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,
+    ActorKind, AttestationClass, BuildsV1, ClientIdentityV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,
     OrganismKind, PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
 };
 use redlatch_types::{Digest, Name, NodeId, PublicKey, RosterEpoch, SubjectId};
 use serde::Serialize;
 
 use super::enrolment::{Enrolment, PartyRole};
+use super::init::stops::signals;
 use super::plan::{Passkey, Plan, SentinelRules};
 
 /// Builds the genesis. The caller signs it with the key of `root`.
@@ -72,6 +73,17 @@ pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
     (!lines.is_empty()).then_some(lines)
 }
 
+fn listed_builds(plan: &Plan, role: PartyRole) -> Result<Vec<Digest>, Failure> {
+    let lines = builds(plan, role).unwrap_or_default();
+    lines
+        .lines()
+        .map(|it| {
+            it.parse::<Digest>()
+                .map_err(|fault| wrong("builds", &fault))
+        })
+        .collect()
+}
+
 fn builds_digest(plan: &Plan, role: PartyRole) -> Digest {
     builds(plan, role).map_or_else(any_build, |lines| Digest::of(lines.as_bytes()))
 }
@@ -85,6 +97,7 @@ struct Rules {
 
 /// The digest that a sentinel with exactly these rules computes at its start.
 fn sentinel_policy(rules: &SentinelRules) -> Result<Digest, Failure> {
+    let signals = signals(rules);
     let rules = Rules {
         allowed: rules.allowed.clone(),
         forbidden: rules.forbidden.clone(),
@@ -93,7 +106,10 @@ fn sentinel_policy(rules: &SentinelRules) -> Result<Digest, Failure> {
         cedar: None,
         rules: ExplicitSettings::by(&rules)?,
         tripwires: Vec::new(),
-        signals: Vec::new(),
+        signals: signals
+            .iter()
+            .map(ExplicitSettings::by)
+            .collect::<Result<_, _>>()?,
     };
     Ok(pins::policy_digest(&policy)?)
 }
@@ -115,7 +131,10 @@ fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
         verifiers: verifiers.collect::<Result<_, _>>()?,
         sentinel: pinned(plan, PartyRole::Sentinel, sentinel_policy(&plan.sentinel)?)?,
         actuator: pinned(plan, PartyRole::Actuator, no_policy()?)?,
-        builds: Default::default(),
+        builds: BuildsV1 {
+            nodes: listed_builds(plan, PartyRole::Node)?,
+            verifiers: listed_builds(plan, PartyRole::Verifier)?,
+        },
     })
 }
 
@@ -291,10 +310,24 @@ mod tests {
             let texts =
                 |list: &[&str]| -> Vec<String> { list.iter().map(|it| (*it).to_owned()).collect() };
             let (allowed, forbidden) = (texts(allowed), texts(forbidden));
-            sentinel_policy(&SentinelRules { allowed, forbidden }).expect("a digest")
+            sentinel_policy(&SentinelRules {
+                allowed,
+                forbidden,
+                demotes: false,
+            })
+            .expect("a digest")
         };
         let printed = "tripwires = []\nsignals = []\n\n[rules]\n";
         assert_eq!(digest(&[], &[]), Digest::of(printed.as_bytes()));
+        let demoting = SentinelRules {
+            demotes: true,
+            ..SentinelRules::default()
+        };
+        let printed = b"tripwires = []\n\n[rules]\n\n[[signals]]\nname = \"autonomy/errors\"\n";
+        assert_eq!(
+            sentinel_policy(&demoting).expect("a digest"),
+            Digest::of(printed)
+        );
         assert_ne!(digest(&["a:b"], &[]), digest(&["a:b"], &["a:b/c"]));
         assert_eq!(no_policy().expect("a digest"), Digest::of(b""));
     }
@@ -309,6 +342,10 @@ mod tests {
         assert_eq!(text, Some(format!("{a}\n{b}\n")));
         assert_eq!(builds(&plan, PartyRole::Actuator), None);
         assert_eq!(builds_digest(&plan, PartyRole::Actuator), any_build());
+        plan.builds.insert("node".to_owned(), vec![b, a]);
+        let listed = roster(&plan).expect("a roster").builds;
+        assert_eq!(listed.nodes, [Digest([0x0a; 32]), Digest([0x0b; 32])]);
+        assert!(listed.verifiers.is_empty());
     }
 
     #[test]

@@ -17,7 +17,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{Access, FileError};
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
-use redlatch_types::limits::{ADMISSION_LEVEL, VOTERS_MIN};
+use redlatch_types::limits::{ADMISSION_LEVEL, EVIDENCE_LEVEL, VOTERS_MIN};
 use redlatch_types::records::{
     ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat,
 };
@@ -141,6 +141,11 @@ pub(super) fn draft(
     if let Some(last) = last_roster.filter(is_later) {
         in_force.roster.nodes.clone_from(&last.nodes);
         in_force.roster.verifiers.clone_from(&last.verifiers);
+        in_force.roster.builds.clone_from(&last.builds);
+    }
+    // The leaf that raised the level may be lost too.
+    if kept.feature_level < EVIDENCE_LEVEL {
+        in_force.roster.builds = Default::default();
     }
     for (name, node) in nodes {
         replace_node(&mut in_force.roster, name, node)?;

@@ -137,6 +137,20 @@ fn a_node_whose_removal_is_lost_does_not_return() {
 }
 
 #[test]
+fn keeps_a_lost_list_of_builds_if_the_level_of_the_backup_has_lists() {
+    for (level, is_kept) in [(8, false), (9, true)] {
+        let world = World::at_level(level);
+        let (_place, folder) = saved(&world);
+        let mut last = world.governance().roster;
+        last.roster_epoch = last.roster_epoch.next();
+        last.builds.nodes = vec![redlatch_types::Digest::of(b"new")];
+        let collected = backup(&folder).collect(Answers::default(), &[last], &Known::default());
+        collected.expect("nothing contradicts the backup");
+        assert_eq!(drafted(&folder).roster.builds.is_empty(), !is_kept);
+    }
+}
+
+#[test]
 fn a_subject_that_a_verifier_remembers_as_revoked_does_not_return() {
     let world = World::new();
     let name: SubjectId = "agent".parse().expect("a name");

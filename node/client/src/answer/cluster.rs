@@ -116,6 +116,20 @@ pub struct Status {
     /// The pushes that a gate has claimed, and whose outcome it has not reported.
     #[serde(default)]
     pub unsettled: Vec<String>,
+    /// The nodes and verifiers whose builds are not in the roster's lists.
+    #[serde(default)]
+    pub unlisted_builds: Vec<UnlistedBuild>,
+}
+
+/// A party whose build is not in its list.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct UnlistedBuild {
+    /// `node` or `verifier`.
+    pub role: String,
+    pub name: String,
+    pub build_id: String,
+    /// False if the roster has only the digest of a list, which may contain the build.
+    pub is_certain: bool,
 }
 
 /// Whether a verifier answers.

@@ -52,6 +52,10 @@ pub struct Upgrade {
     /// The highest level of this tool.
     pub supported_level: Decimal,
     pub parties: Vec<PartyBuild>,
+    /// The roster's list of builds for nodes. Empty without a list.
+    pub node_builds: Vec<String>,
+    /// The same for verifiers.
+    pub verifier_builds: Vec<String>,
     /// What is in the way.
     pub obstacles: Vec<String>,
     pub next: String,

@@ -9,7 +9,7 @@ use redlatch_link::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_service::pins::meet;
-use redlatch_types::records::{PinnedParty, RosterNode};
+use redlatch_types::records::{BuildsV1, PinnedParty, RosterNode};
 
 use crate::answer::{PartyBuild, Upgrade};
 use crate::client::Client;
@@ -29,7 +29,12 @@ impl Client {
     pub async fn check_upgrade(&self) -> Result<Upgrade, Failure> {
         let client = &self.for_call().await?;
         let (in_force, parties) = futures::join!(client.in_force(), builds(client));
-        Ok(judge(in_force?.feature_level, parties))
+        let in_force = in_force?;
+        Ok(judge(
+            in_force.feature_level,
+            &in_force.roster.builds,
+            parties,
+        ))
     }
 }
 
@@ -113,7 +118,7 @@ pub(super) fn behind(parties: &[PartyBuild], level: u64) -> impl Iterator<Item =
         .filter(move |it| it.supported_level.is_some_and(|it| it.0 < level))
 }
 
-fn judge(feature_level: u64, parties: Vec<PartyBuild>) -> Upgrade {
+fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upgrade {
     let troubled: Vec<&PartyBuild> = parties.iter().filter(|it| !it.note.is_empty()).collect();
     let old: Vec<&PartyBuild> = behind(&parties, SERVED_LEVEL).collect();
     let next = match (troubled.first(), old.first()) {
@@ -133,6 +138,8 @@ fn judge(feature_level: u64, parties: Vec<PartyBuild>) -> Upgrade {
     Upgrade {
         feature_level: feature_level.into(),
         supported_level: SERVED_LEVEL.into(),
+        node_builds: listed.nodes.iter().map(ToString::to_string).collect(),
+        verifier_builds: listed.verifiers.iter().map(ToString::to_string).collect(),
         obstacles: troubles.chain(old).collect(),
         next,
         parties,
@@ -149,7 +156,7 @@ mod tests {
 
     #[test]
     fn names_one_step_after_the_other() {
-        let next = |level, parties| judge(level, parties).next;
+        let next = |level, parties| judge(level, &BuildsV1::default(), parties).next;
         let (new, old) = (SERVED_LEVEL, 0);
         let silent = party("node/n3".to_owned(), Err("refused".to_owned()));
         assert!(
