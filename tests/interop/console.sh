@@ -46,9 +46,16 @@ resource = "calls/releases"
 command = ["pr", "--header", "{title}", "{notes}"]
 arguments.title = { type = "text" }
 inputs.notes = { file = "notes.md" }
+
+[actions.retry]
+about = "Shows what a channel would get."
+resource = "releases/retry"
+command = ["ls", "{files}"]
 END
 export CHECK='PYTHONPATH=src python3 -m unittest'
-redlatch dev ../organism --ready-within 600 --repo . --check "$CHECK" --actions ../actions.toml >../dev.log 2>&1 &
+reviewer='echo "{\"verdict\": \"APPROVE\", \"summary\": \"The change is small and tested.\"}"'
+redlatch dev ../organism --ready-within 600 --repo . --check "$CHECK" --actions ../actions.toml \
+    --runners 2 --reviewer "$reviewer" >../dev.log 2>&1 &
 await ../dev.log ' land'
 redlatch gate watch --repo ../organism/repositories/demo.git >../gate.log 2>&1 &
 if [ -n "${CLONE:-}" ]; then

@@ -28,7 +28,7 @@ use redlatch_types::{Canonical, Digest};
 
 use index::Index;
 
-/// The file in the cache. A build with other rows needs another name.
+/// The file in the cache. A build in which a field has another meaning needs another name.
 const FILE: &str = "history-1.cbor";
 /// Pause between two readings.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -4,6 +4,7 @@
 //!   browser ══ loopback, guard ══▶ console ── the person's own client key, mutual TLS ──▶ nodes, sentinel
 //!                                     ├── live: the present, read every second ──▶ pages, notifications
 //!                                     ├── history: an index of the journal ──────▶ pages
+//!                                     ├── cases: the numbers of agents ──────────▶ pages
 //!                                     └── change: clones of the repositories ────▶ pages
 //! ```
 //!
@@ -15,6 +16,7 @@
 
 #![forbid(unsafe_code)]
 
+mod cases;
 mod ceremony;
 mod change;
 mod decision;
@@ -23,6 +25,7 @@ mod guard;
 mod history;
 mod html;
 mod live;
+mod mark;
 mod mission_decision;
 mod notify;
 mod page;
@@ -55,6 +58,7 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use cases::SharedCases;
 use change::clones::Clones;
 use guard::Guard;
 use history::SharedHistory;
@@ -100,6 +104,7 @@ pub(crate) struct ConsoleContext {
     pub(crate) origin: String,
     pub(crate) clones: Clones,
     pub(crate) history: SharedHistory,
+    pub(crate) cases: Arc<SharedCases>,
     /// Whether this is the shared page, which cannot decide or stop.
     pub(crate) shows_only: bool,
     /// What scripts send back with each change.
@@ -122,11 +127,14 @@ impl ConsoleContext {
         let (cache, _temporary_cache) = cache_folder(&common.client("approver")?.config().state)?;
         let (history, (views, live)) = (SharedHistory::default(), watch::channel(Arc::default()));
         world::spawn(history.clone().follow(common.clone(), cache.clone()));
+        let cases = Arc::<SharedCases>::default();
+        world::spawn(Arc::clone(&cases).follow(common.clone()));
         let context = ConsoleContext {
             common: common.clone(),
             origin,
             clones: Clones::new(cache, repositories),
             history,
+            cases,
             shows_only: guard.token().is_none(),
             token: guard.token(),
             live,
@@ -246,6 +254,7 @@ fn own_routes(context: Arc<ConsoleContext>) -> Router {
         .merge(pages::details(Arc::clone(&context)))
         .merge(reopen::routes())
         .merge(decision::routes())
+        .merge(mark::routes())
         .merge(mission_decision::routes())
         .merge(stop::routes())
         .merge(page::assets())
@@ -361,6 +370,7 @@ mod tests {
             origin: "http://localhost:7480".to_owned(),
             clones: Clones::new(PathBuf::new(), Vec::new()),
             history: SharedHistory::default(),
+            cases: Arc::default(),
             _temporary_cache: None,
             shows_only,
             token: None,
@@ -384,6 +394,7 @@ mod tests {
             (Method::GET, intent.clone()),
             (Method::POST, format!("{intent}/question")),
             (Method::POST, format!("{intent}/answer")),
+            (Method::POST, format!("{intent}/wrong")),
             (Method::GET, "/missions/m7".to_owned()),
             (Method::POST, "/missions/m7/question".to_owned()),
             (Method::POST, "/missions/m7/answer".to_owned()),

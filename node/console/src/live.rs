@@ -464,6 +464,30 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn a_build_degrades_the_organism_only_if_it_is_certainly_unlisted() {
+        let mut world = redlatch_kit::World::new();
+        let authority = &mut world.state.authority;
+        let (listed, vb) = (Digest::of(b"listed"), redlatch_kit::id("vb"));
+        let reported = BTreeMap::from([(vb, "<no digest>".to_owned())]);
+        for (level, list, expected) in [
+            (8, vec![], None),
+            (9, vec![], Some(false)),
+            (9, vec![listed], Some(true)),
+        ] {
+            let governance = authority.governance.as_mut().unwrap();
+            (governance.feature_level, governance.roster.builds.verifiers) = (level, list);
+            let own = (governance.roster.nodes[0].node_id, "unknown");
+            let found = redlatch_model::builds::unlisted(authority, own, &reported);
+            assert_eq!(found.first().map(|it| it.is_certain), expected);
+            let mut view = running();
+            view.rules = InForce::of_genesis(redlatch_kit::development_genesis()).map(Arc::new);
+            view.status.unlisted_builds = found.into_iter().map(Into::into).collect();
+            let fault = (expected == Some(true)).then_some("verifier vb: unlisted build");
+            assert_eq!(view.faults(), fault.as_slice());
+        }
+    }
+
+    #[test]
     fn a_silent_verifier_degrades_the_organism_and_an_idle_gate_does_not() {
         let mut view = running();
         view.rules = InForce::of_genesis(redlatch_kit::development_genesis()).map(Arc::new);

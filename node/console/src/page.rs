@@ -41,10 +41,11 @@ const ASSETS: [(&str, &str, &str); 5] = [
 /// The address that keeps only the strip current.
 pub(super) const STRIP: &str = "/strip";
 const FAILED: &str = "This did not work";
-const NAVIGATION: [(&str, &str); 6] = [
+const NAVIGATION: [(&str, &str); 7] = [
     ("Inbox", "/"),
     ("Missions", "/missions"),
     ("Blocks", "/blocks"),
+    ("Autonomy", "/autonomy"),
     ("Stops", "/stops"),
     ("History", "/history"),
     ("Organism", "/organism"),

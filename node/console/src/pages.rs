@@ -1,6 +1,7 @@
-//! The pages. They only read: each change has its route in `decision`, `mission_decision`, `reopen` or `stop`.
+//! The pages. They only read: each change has its route in `decision`, `mark`, `mission_decision`, `reopen` or `stop`.
 
 mod actions;
+mod autonomy;
 mod bar;
 mod blocks;
 mod history;
@@ -9,6 +10,7 @@ mod intent;
 mod mission;
 pub(crate) mod missions;
 mod organism;
+mod release;
 mod stops;
 
 use std::sync::Arc;
@@ -40,6 +42,8 @@ pub(crate) fn lists() -> Routes {
         )
         .route("/", get(inbox::show))
         .route(inbox::LIVE, get(inbox::live))
+        .route("/autonomy", get(autonomy::show))
+        .route(autonomy::LIVE, get(autonomy::live))
         .route("/history", get(history::show))
         .merge(list(
             "Missions",

@@ -80,7 +80,7 @@ pub(crate) struct Operation {
     start: Box<Start>,
 }
 
-pub(crate) static CATALOG: LazyLock<[Operation; 12]> = LazyLock::new(|| {
+pub(crate) static CATALOG: LazyLock<[Operation; 13]> = LazyLock::new(|| {
     use Effect::{Calls, Continues, Proposes, Reads, Records};
     [
         Operation::new(
@@ -136,6 +136,12 @@ pub(crate) static CATALOG: LazyLock<[Operation; 12]> = LazyLock::new(|| {
             Reads,
             inspect::journal,
             "Reads one page of the journal's events.",
+        ),
+        Operation::new(
+            "autonomy",
+            Reads,
+            inspect::autonomy,
+            "Says whether you may act alone: your cases and errors, and what the next tier needs.",
         ),
         Operation::new(
             "mission_new",

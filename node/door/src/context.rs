@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_client::autonomy::Ledger;
 use redlatch_client::client::random;
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
 use redlatch_link::file::FileError;
@@ -14,7 +15,7 @@ use redlatch_link::world;
 use redlatch_terminal::Common;
 use redlatch_types::Digest;
 use redlatch_types::records::{ActorKind, Ingress};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 
 use crate::words::usage;
 
@@ -46,6 +47,8 @@ pub(crate) struct Door {
     pub(crate) landings: Arc<Semaphore>,
     /// What the manifest shows about this connection.
     pub(crate) activity: watch::Sender<String>,
+    /// The cases so far, so that only the first count reads the whole journal.
+    pub(crate) ledger: Mutex<Ledger>,
     ingress: Ingress,
     instance: Digest,
     /// Whether the nodes have said that the key is an agent's.
@@ -73,6 +76,7 @@ impl Door {
             landings: Arc::new(Semaphore::new(LANDINGS_MAX)),
             activity: watch::Sender::new("connected".to_owned()),
             ingress,
+            ledger: Mutex::default(),
             instance: random(),
             is_agent: AtomicBool::new(false),
         };

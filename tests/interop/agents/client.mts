@@ -36,6 +36,7 @@ assert.match(String((await call("check_log", {})).untrusted_data.end), /typescri
 await call("receipt", { intent });
 await call("withdraw", { intent }, "refused");
 await call("journal", { limit: 3 });
+assert.deepEqual((await call("autonomy", {})).untrusted_data, { is_measured: false, standings: [] });
 const { mission } = (await call("mission_new", { brief: 'goal = "Try"\n[[steps]]\nland = "main"' })).untrusted_data;
 await call("mission_next", {}, "waiting");
 await call("mission_update", { mission, action: "cancel" });

@@ -6,6 +6,8 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
+import { Client } from "@modelcontextprotocol/sdk/client/index.js";
+import { StdioClientTransport } from "@modelcontextprotocol/sdk/client/stdio.js";
 import {
   HOSTILE,
   assertNoFaults,
@@ -252,6 +254,7 @@ async function stop(landing: string) {
   await follow("#propose");
   await sees("main", "has a queue now");
   await sees("#rules", "grant of agent: tier", "A0", "A3");
+  await sees(".review", "Not measured.", "no evidence rule");
   await approve(shownIntent());
 }
 
@@ -278,6 +281,108 @@ async function lists() {
   await sees("#found", "0 actions");
   await page.goto(`${origin}/missions/m9`);
   await inspect("failure");
+}
+
+async function evidenceRule() {
+  await follow("nav a[href='/autonomy']");
+  await sees("main", "Not measured.");
+  git("fetch", "--quiet", "../organism/repositories/demo.git", "main");
+  git("reset", "--quiet", "--hard", "FETCH_HEAD");
+  commit("Describe the release", {
+    "release.toml": `name = "retry"
+build = "tar cf retry.tar src/retry.py"
+artifacts = ["retry.tar"]
+sbom = "sbom.json"
+rollback_plan = "ROLLBACK.md"
+gates = [
+  { name = "rehearsal", command = "tar tf $REDLATCH_ARTIFACTS/retry.tar" },
+  { name = "windows", about = 'No runner has Windows${HOSTILE}' },
+]\n`,
+    "sbom.json": '{"bomFormat": "CycloneDX"}\n',
+    "ROLLBACK.md": `Install the earlier archive.${HOSTILE}\n`,
+  });
+  await approve((await tool("propose evidence --reviewer reviewer --hide-verdicts")).intent);
+  await sees("[data-subject=agent]", "not proven", "60 more cases");
+  await tool("propose evidence --cases 1 --error-bound 96 --reversal-window 0 --release release.toml");
+  await openWaiting("evidence rule");
+  await sees(".concerns", "Weaker", "more errors are allowed", "begin again");
+  await sees("#rules", "5%", "96%", "NOT RUN");
+  await inspect("evidence-rule");
+  await approve(shownIntent());
+}
+
+async function casesThatTheAgentSees(): Promise<string[]> {
+  const agent = new Client({ name: "tour", version: "1" });
+  await agent.connect(new StdioClientTransport({ command: "redlatch", args: ["--dir", "../organism", "mcp"] }));
+  const answer = await agent.callTool({ name: "autonomy", arguments: {} }).finally(() => agent.close());
+  const reply = answer.structuredContent as { untrusted_data: { standings: Record<string, string>[] } };
+  return reply.untrusted_data.standings.map((it) => `${it.subject}: ${it.cases}`);
+}
+
+async function firstCase(): Promise<string> {
+  const landed = tool("land");
+  await openWaiting("Describe the release");
+  const intent = shownIntent();
+  await sees("#case", "Only the reviewer knows");
+  for (const text of [await page.content(), JSON.stringify(await tool(`intent show ${intent}`))]) {
+    assert(!text.includes("small and tested"), "a person can read the sealed verdict");
+  }
+  await inspect("sealed");
+  await approve(intent);
+  await landed;
+  await sees("#case", "APPROVE", "small and tested");
+  await follow("nav a[href='/autonomy']");
+  await sees("[data-subject=agent]", "meets the rule", "Cases\n1", "95.0001%");
+  await sees("[data-subject=reviewer]", "not proven", "30 more cases in a block of high risk");
+  await inspect("autonomy");
+  assert.deepEqual(await casesThatTheAgentSees(), ["agent: 1"]);
+  await page.goto(`${origin}/intents/${(await tool("propose grant renew agent --budget 200")).intent}`);
+  await sees("#evidence", "meets the rule");
+  await sees("#measurements", "agent as agent", "95.0001%");
+  await inspect("measured");
+  await approve(shownIntent());
+  return intent;
+}
+
+async function release() {
+  const released = tool("release new 2.0 --to canary");
+  await openWaiting("Release retry 2.0");
+  await sees("#gates tbody tr", "rehearsal", "not run");
+  await tool("--as deputy mission confirm m2 --yes");
+  await sees("#gates", "passed", "small and tested", "not required", "not claimed");
+  await openWaiting("Promote to");
+  await sees("main", "Promote retry 2.0 to canary", "not run: windows", "retry.tar", "Install the earlier archive");
+  assert(await page.isEnabled("#approve"));
+  await inspect("promotion");
+  await approve(shownIntent());
+  await released;
+  await follow(".byline a");
+  await sees("#gates", "in canary");
+  await use("#gates .log summary");
+  await sees("#gates", "src/retry.py");
+  await inspect("release");
+}
+
+async function markWrong(intent: string) {
+  await page.goto(`${origin}/intents/${intent}`);
+  await use("#mark summary");
+  await inspect("mark");
+  await use("#cause", " ");
+  await sees("#problem", "reason");
+  await follow("#cause", `The plan forgets the data${HOSTILE}`);
+  await sees(".concerns", "Marked as wrong by approver", "forgets the data");
+  assert.equal(await page.locator("#mark").count(), 0);
+  await follow("nav a[href='/autonomy']");
+  await sees("#stops", "covers subject agent");
+  await sees("[data-subject=agent]", "not proven", "A2");
+  await sees("[data-subject=reviewer]", "Errors\n1");
+  await follow("[data-subject=agent] a");
+  await sees("table", "marked as wrong");
+}
+
+async function sharedPage() {
+  await page.goto(`${shared}/autonomy`);
+  await sees("[data-subject=agent]", "not proven");
   await page.goto(shared);
   await sees("main", "Nothing waits for persons.", "Recently ended");
   assert.equal(await page.locator("button").count(), 0);
@@ -293,6 +398,11 @@ try {
   await endedMission();
   await stop(landing);
   await lists();
+  await evidenceRule();
+  const counted = await firstCase();
+  await release();
+  await markWrong(counted);
+  await sharedPage();
   assertNoFaults();
 } catch (error) {
   console.error(readFileSync("../console.log", "utf8"), error);

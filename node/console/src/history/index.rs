@@ -11,9 +11,9 @@ use redlatch_terminal::screen::split_cause;
 use redlatch_types::event::{Event, Ground};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
-    AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, MissionActV1, MissionChange,
-    MissionDisposition, MissionEventV1, OutcomeKind, RedVerdictV1, SovereignActionIntentV1,
-    WithdrawalV1,
+    AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, EvidenceActV1, MissionActV1,
+    MissionChange, MissionDisposition, MissionEventV1, OutcomeKind, RedVerdictV1, ReviewVerdict,
+    SovereignActionIntentV1, WithdrawalV1,
 };
 use redlatch_types::{
     Bytes, Canonical, IntentDigest, LatchNumber, MissionNumber, Refusal, SubjectId, TransactionId,
@@ -115,6 +115,12 @@ pub(crate) struct Action {
     pub(crate) declines: Vec<(SubjectId, String)>,
     #[n(12)]
     pub(crate) mission: Option<MissionNumber>,
+    /// The person who has marked it as wrong, and why.
+    #[n(13)]
+    pub(crate) mark: Option<(SubjectId, String)>,
+    /// The reviewers that have sealed a verdict, each with verdict and summary once it has shown them.
+    #[n(14)]
+    pub(crate) verdicts: BTreeMap<SubjectId, Option<(ReviewVerdict, String)>>,
 }
 
 impl Action {
@@ -141,6 +147,8 @@ impl Action {
             receipt: position,
             ground: None,
             declines: Vec::new(),
+            mark: None,
+            verdicts: BTreeMap::new(),
             mission: intent
                 .mission_id_optional
                 .as_ref()
@@ -169,6 +177,8 @@ pub(crate) fn headline(payload: &ActionPayload) -> String {
         ActionPayload::GrantChange(_) => format!("Grant: {what}"),
         ActionPayload::SubjectChange(_) => format!("Subject: {what}"),
         ActionPayload::KeyChange(_) => format!("Passkey: {what}"),
+        ActionPayload::EvidenceChange(Some(_)) => "Set the evidence rule".to_owned(),
+        ActionPayload::ReleasePromote(it) => format!("Promote to {}", it.resource.path),
         _ => what,
     }
 }
@@ -252,6 +262,8 @@ pub(crate) struct MissionRow {
     pub(crate) times: Vec<u64>,
     #[n(3)]
     pub(crate) end: Option<MissionDisposition>,
+    #[n(4)]
+    pub(crate) is_release: bool,
 }
 
 /// Which actions to list. An absent value allows all.
@@ -368,11 +380,34 @@ impl Index {
                 }
             }
             Event::Mission(event) => self.apply_to_mission(event),
+            Event::Evidence(act, origin) => _ = self.apply_evidence(act, origin.subject_id.clone()),
             _ => {
                 self.apply_to_decision(position, event);
                 self.apply_to_effect(event);
             }
         }
+    }
+
+    fn action_mut(&mut self, intent: &IntentDigest) -> Option<&mut Action> {
+        self.actions.get_mut(*self.places.get(intent)?)
+    }
+
+    /// `None` if the act is about no known intent.
+    fn apply_evidence(&mut self, act: &EvidenceActV1, by: SubjectId) -> Option<()> {
+        match act {
+            EvidenceActV1::MarkWrong(intent, _, reason) => {
+                self.action_mut(intent)?.mark = Some((by, reason.to_string()))
+            }
+            EvidenceActV1::Seal(intent, _) => {
+                _ = self.action_mut(intent)?.verdicts.insert(by, None)
+            }
+            EvidenceActV1::Reveal(intent, it, _) => {
+                let shown = (it.verdict, short(it.summary.as_str()));
+                self.action_mut(intent)?.verdicts.insert(by, Some(shown));
+            }
+            _ => return None,
+        }
+        Some(())
     }
 
     /// `None` if the event is about no known intent.
@@ -541,6 +576,7 @@ impl Index {
             (&event.change, act(event))
         {
             let row = MissionRow {
+                is_release: brief.manifest().is_some(),
                 goal: short(brief.goal.as_str()),
                 agent: brief.agent,
                 times: Vec::new(),

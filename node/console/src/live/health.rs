@@ -22,11 +22,25 @@ pub(crate) struct Party {
 impl LiveView {
     /// Nodes, verifiers, sentinel, actuator, gates and runners.
     pub(crate) fn parties(&self) -> Vec<Party> {
+        let mut parties = self.processes();
+        for party in parties.iter_mut().filter(|it| it.tone != Tone::Bad) {
+            let mut builds = self.status.unlisted_builds.iter();
+            if let Some(it) =
+                builds.find(|it| it.is_certain && it.role == party.role && it.name == party.name)
+            {
+                (party.tone, party.state) = (Tone::Bad, "unlisted build".to_owned());
+                party.note = format!("the roster does not list its build {}", it.build_id);
+            }
+        }
+        parties
+    }
+
+    fn processes(&self) -> Vec<Party> {
         let mut parties: Vec<Party> = self.status.nodes.iter().map(node).collect();
         let Some(rules) = &self.rules else {
             return parties;
         };
-        let roster = &rules.roster;
+        let (roster, rule) = (&rules.roster, rules.constitution.evidence_optional.as_ref());
         for it in &roster.verifiers {
             let note = format!("failure domain {}", it.failure_domain);
             parties.push(self.service("verifier", it.verifier_id.as_str(), Tone::Bad, note));
@@ -60,16 +74,19 @@ impl LiveView {
             .iter()
             .filter(|it| it.revoked_at_optional.is_none())
         {
-            // Hooks, and runners without a named check, call only when they are used.
+            // Hooks, and runners that the constitution does not name, call only when they are used.
             let is_service = match it.actor_kind {
                 ActorKind::Gate => it.scopes.iter().any(|it| {
                     rules.relayed.contains(it.as_str()) || rules.effector_address(it).is_some()
                 }),
-                ActorKind::Runner => rules
-                    .constitution
-                    .checks
-                    .iter()
-                    .any(|check| check.runners.contains(&it.subject_id)),
+                ActorKind::Runner => {
+                    rules
+                        .constitution
+                        .checks
+                        .iter()
+                        .any(|check| check.runners.contains(&it.subject_id))
+                        || rule.is_some_and(|rule| rule.runners.contains(&it.subject_id))
+                }
                 _ => continue,
             };
             let if_silent = if is_service { Tone::Bad } else { Tone::Plain };

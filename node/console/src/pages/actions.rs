@@ -82,7 +82,9 @@ pub(super) fn state(word: &str) -> Markup {
         "done" | "in_force" | "complete" | "proven" | "passed" | "landed" => Tone::Good,
         "declined" | "refused" | "stopped" | "withheld" | "failed" | "not_undone"
         | "outcome_unknown" | "nothing_checked" | "proof_voided" => Tone::Bad,
-        "undecided" | "being_undone" | "undone" | "blocking" | "branch_opened" => Tone::Doubt,
+        "not_run" | "undecided" | "being_undone" | "undone" | "blocking" | "branch_opened" => {
+            Tone::Doubt
+        }
         _ => Tone::Plain,
     };
     badge(tone, &spaced(word))
@@ -101,7 +103,7 @@ pub(super) fn table(context: &ConsoleContext, subjects: &Subjects, actions: &[Ac
     let rows = actions.iter().map(|it| {
         [
             subjects.title(context, it),
-            state(it.outcome.word()),
+            html! { (state(it.outcome.word())) @if it.mark.is_some() { " " (badge(Tone::Bad, "marked as wrong")) } },
             html! { (plain(&it.proposer)) },
             time(it.frozen_at),
             receipt(context, it.receipt),

@@ -42,7 +42,7 @@ fn card(block: &ListedBlock) -> Markup {
         section.card {
             h2 { (plain(&block.repository)) ": " (plain(&block.name)) " " (badge(tone, &block.summary)) }
             p { code { (list(&block.paths)) } }
-            p.quiet { (plain(&block.branch)) " · boundary " (block.boundary_version.0) " · contract " (block.contract_version.0) }
+            p.quiet { (plain(&block.branch)) " · boundary " (block.boundary_version.0) " · contract " (block.contract_version.0) @if let Some(risk) = &block.risk { " · cases of " (plain(risk)) " risk" } }
             (table(["Check", "Command", "Receipt"], checks))
         }
     }

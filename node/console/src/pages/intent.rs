@@ -4,7 +4,10 @@
 //! challenge, and writes nothing to the journal.
 
 mod call;
+mod case;
 mod checks;
+mod evidence;
+mod promotion;
 mod rules;
 mod standing;
 
@@ -59,8 +62,10 @@ pub(super) async fn live(
         let has_concerns = Query::of(&uri).require("concerns")?;
         let client = context.common.current_client("approver").await?;
         let it = Standing::fetch(&context, &client, parse(&digest, "intent")?).await?;
-        let parts = html! { (it.state()) (it.objections(has_concerns)) (it.verifiers()) (it.steps()) (it.prospect()) };
-        Ok(update(&context, &it.live_address(has_concerns), parts))
+        // First, so that the last update has all that ended the updates.
+        let next = it.live_address(has_concerns);
+        let parts = html! { (it.state()) (it.objections(has_concerns)) (it.verifiers()) (it.case()) (it.steps()) (it.prospect()) };
+        Ok(update(&context, &next, parts))
     };
     complete(parts).unwrap_or_else(|it| json_problem(&it))
 }
@@ -69,19 +74,28 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let client = context.common.current_client("approver").await?;
     let standing = Standing::fetch(context, &client, digest).await?;
     let (intent, in_force) = (&standing.intent, client.in_force().await?);
-    let content = match (Range::of_intent(intent), &intent.payload) {
-        (Some(range), _) => {
+    let mut content = match (
+        Range::of_intent(intent),
+        intent.promoted_manifest(),
+        &intent.payload,
+    ) {
+        (_, Some(manifest), _) => promotion::content(&client, intent, manifest).await,
+        (Some(range), ..) => {
             let change = Change::of(context, &range).await;
             let checked =
                 checks::content(&client, intent, &in_force, change.comparison.as_ref()).await;
             landing(intent, &range, change, checked)
         }
-        (_, ActionPayload::Call(payload)) => {
+        (.., ActionPayload::Call(payload)) => {
             call::content(&client, payload, &intent.proposer_subject_id).await
         }
         _ => rules::content(context, intent, &in_force),
     };
+    if let Some(measured) = &intent.measured_optional {
+        evidence::add_to(&mut content, measured);
+    }
     let (text, has_concerns) = (summary(intent, &digest), !content.concerns.is_empty());
+    let next = standing.live_address(has_concerns);
     let controls = html! {
         @if standing.is_open() { (bar::reason("decline-reason", "Why decline?")) (bar::no("decline", "Decline")) (bar::yes("approve", "Approve")) }
     };
@@ -96,22 +110,19 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
         div.review {
             div.concerns { (standing.objections(has_concerns)) @if has_concerns { ul { @for it in &content.concerns { li { (it) } } } } }
             dl {
+                @if let Some(it) = &intent.measured_optional { (row("Evidence", evidence::verdict(it))) }
                 @if let Some(checks) = content.checks { (row("Checks", checks)) }
                 (row("Verifiers", standing.verifiers()))
                 (row("Way back", html! { (undoing(intent)) }))
             }
+            (standing.case())
         }
         (bar::bar(&text, standing.prospect(), controls))
         (content.body)
         div.columns { (signed_terms(intent, &text)) (standing.steps()) }
     };
     let title = format!("{} on {}", spaced(intent.action), intent.payload.resource());
-    Ok(page(
-        context,
-        &title,
-        &standing.live_address(has_concerns),
-        body,
-    ))
+    Ok(page(context, &title, &next, body))
 }
 
 fn landing(
@@ -167,6 +178,9 @@ fn undoing(intent: &SovereignActionIntentV1) -> &'static str {
         }
         _ if intent.payload.call().is_some() => {
             "None. A stop only prevents the start, or interrupts the program if the definition says so."
+        }
+        _ if intent.promoted_manifest().is_some() => {
+            "By hand, as the rollback plan below says. A stop with rollback freezes the channel."
         }
         RollbackPlan::MoveRefBack => {
             "A stop with rollback moves the branch back. If it has moved since, it is frozen, and persons decide."

@@ -7,19 +7,19 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use http::Uri;
 use maud::{Markup, html};
-use redlatch_client::Failure;
-use redlatch_client::answer::{MissionReport, NextStep};
+use redlatch_client::answer::{MissionReport, NextStep, ReleaseReport};
 use redlatch_client::mission::facts::MissionFacts;
 use redlatch_client::mission::question::current_branch;
 use redlatch_client::mission::runs::{self, AFTER_CLOSE, AFTER_NO};
 use redlatch_client::mission::show::next_step;
 use redlatch_client::mission::timeline::Timeline;
+use redlatch_client::{ExitCode, Failure};
 use redlatch_types::MissionNumber;
-use redlatch_types::records::{MissionChange, Stall};
+use redlatch_types::records::{MissionChange, RELEASES, Stall};
 
 use super::actions::{branch, gaps, state};
-use super::bar;
 use super::missions::awaited;
+use super::{bar, release};
 use crate::ConsoleContext;
 use crate::change::view::Change;
 use crate::html::{
@@ -43,6 +43,9 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
             context.live(),
         );
         let logs = run::live_logs(&context, number).await;
+        // The result of a gate is no event of the mission.
+        let candidate = candidate(&context, number, Query::of(&uri).require("release")?).await;
+        let logs = html! { (logs) (release::results(candidate.as_ref())) };
         if !view
             .missions
             .iter()
@@ -72,10 +75,40 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
     complete(parts).unwrap_or_else(|it| json_problem(&it))
 }
 
+fn names_channel(report: &MissionReport) -> bool {
+    report
+        .steps
+        .iter()
+        .any(|it| it.target.starts_with(RELEASES))
+}
+
+/// `None` if the mission is no release.
+async fn candidate(
+    context: &ConsoleContext,
+    number: MissionNumber,
+    names_channel: bool,
+) -> Option<Result<ReleaseReport, Failure>> {
+    let fetching = async {
+        context
+            .common
+            .client("approver")?
+            .release(Some(number))
+            .await
+    };
+    match names_channel.then_some(fetching)?.await {
+        Err(failure) if failure.code == ExitCode::Usage => None,
+        answer => Some(answer),
+    }
+}
+
 fn live_address(report: &MissionReport, head: u64) -> String {
     match report.ended_at {
         Some(_) => STRIP.to_owned(),
-        None => format!("/live/missions/{}?head={head}", report.mission),
+        None => format!(
+            "/live/missions/{}?head={head}&release={}",
+            report.mission,
+            names_channel(report)
+        ),
     }
 }
 
@@ -92,7 +125,9 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
     let rules = client.in_force().await?;
     let next = facts.as_ref().map(|it| next_step(it, &rules)).transpose()?;
     let reading = facts.as_ref().map(read).transpose()?;
-    let (delivery, mut concerns) = delivery(context, number, &timeline).await;
+    let candidate = candidate(context, number, names_channel(report)).await;
+    let (delivery, mut concerns) = delivery(context, number, &timeline, candidate.is_some()).await;
+    concerns.extend(candidate.iter().flatten().flat_map(release::concerns));
     concerns.splice(0..0, setbacks(&timeline, next.as_ref()));
     let head = facts.as_ref().map_or(0, |it| it.state.head);
     let is_incomplete = (timeline.entries.len() as u64) < head;
@@ -117,9 +152,10 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
         }
         @if let (Some(facts), Some(next), Some(reading)) = (&facts, &next, &reading) {
             @let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
-            (bar::bar(&reading.to_text(), prospect(next, branch.map_or(0, |it| it.amount), runs::stall(&facts.state)), buttons(&next.next, branch.is_some_and(|it| it.is_blocking), runs::stall(&facts.state).is_some())))
+            (bar::bar(&reading.to_text(), prospect(next, branch.map_or(0, |it| it.amount), runs::stall(&facts.state), candidate.is_some()), buttons(&next.next, branch.is_some_and(|it| it.is_blocking), runs::stall(&facts.state).is_some())))
         }
         (run::summary(report.run.as_ref())) (logs)
+        (release::results(candidate.as_ref()))
         (timeline::steps(&timeline))
         @if is_scope_asked { (terms) } @else { (delivery) }
         (timeline::events(context, number, &timeline))
@@ -180,6 +216,7 @@ async fn delivery(
     context: &ConsoleContext,
     number: MissionNumber,
     timeline: &Timeline,
+    is_release: bool,
 ) -> (Markup, Vec<Markup>) {
     let (mut parts, mut concerns) = (Vec::new(), Vec::new());
     for (range, is_voided) in timeline::ranges(timeline::landings(timeline)) {
@@ -213,7 +250,7 @@ async fn delivery(
         concerns.push(html! { span data-unread { (link) " proves no step, and is not in the diff below: " (state(action.outcome.word())) } });
     }
     let shown = html! {
-        section #delivery {
+        section #delivery hidden[is_release && parts.is_empty()] {
             h2 { "What it has landed" }
             (gaps(context, &history))
             @if parts.is_empty() { p.quiet { "Nothing." } }
@@ -224,17 +261,18 @@ async fn delivery(
 }
 
 /// What a yes does, and who must act. A yes adds `amount` to the budget.
-fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>) -> Markup {
+fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool) -> Markup {
     html! {
         div #prospect {
             @match &*next.next {
+                "confirm" if is_release => p { strong { "If confirmed: " } "the gates and the review run. Each promotion needs a decision of its own." },
                 "confirm" => p { strong { "If confirmed: " } "the agent may work on exactly these steps." },
                 "judge" if amount > 0 => p { strong { "If yes: " } "the budget grows by " (amount) "." },
                 "judge" => p { strong { "If yes: " } (stall.map_or("the claim counts as proven, and the mission goes on", |it| runs::stall_words(it).1)) "." },
                 _ => {}
             }
             @if stall.is_some() { p { strong { "If no: " } (AFTER_NO) ". " strong { "If you end it under More: " } (AFTER_CLOSE) "." } }
-            p.quiet { "It waits for " (plain(awaited(&next.next))) @if !next.who.is_empty() { ": " (list(&next.who)) } "." }
+            p.quiet { "It waits for " (plain(awaited(&next.next, is_release))) @if !next.who.is_empty() { ": " (list(&next.who)) } "." }
         }
     }
 }

@@ -36,11 +36,12 @@ impl ListedMission {
 }
 
 /// What a mission waits for, in words for people.
-pub(super) fn awaited(next: &str) -> &str {
+pub(super) fn awaited(next: &str, is_release: bool) -> &str {
     match next {
         "ready" => "a new readiness record",
         "confirm" => "the confirmation of its scope",
         "wait" => "the slot",
+        "land" if is_release => "its gates, its review or a promotion",
         "land" => "a landing",
         "claim" => "a claim of the agent",
         "verify" => "the verification of the claim",
@@ -128,7 +129,7 @@ pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &Listed
         li data-waiting=[question] {
             div {
                 (title(context, summary.mission, &mission.goal))
-                span.about { "Mission " (id) ", " (place(summary)) " · waits for " (plain(awaited(&summary.next))) ": " (plain(mission.who())) }
+                span.about { "Mission " (id) ", " (place(summary)) " · waits for " (plain(awaited(&summary.next, row.is_some_and(|it| it.is_release)))) ": " (plain(mission.who())) }
                 @if let Some(stall) = mission.stall { span.about { (badge(Tone::Doubt, "stalled")) " " (stall_words(stall).0) } }
             }
             div {

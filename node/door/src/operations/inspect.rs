@@ -1,4 +1,4 @@
-//! The operations that only read: the state, a log, a receipt, the journal.
+//! The operations that only read: the state, a log, a receipt, the journal, the agent's cases.
 
 use std::num::NonZeroU8;
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use redlatch_client::answer::Manifest;
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::receipt::LeafOf;
 use redlatch_client::red::OwnStop;
-use redlatch_client::{Failure, describe};
+use redlatch_client::{ExitCode, Failure, describe};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -198,4 +198,33 @@ pub(crate) async fn journal(door: Arc<Door>, which: WhichPage) -> Result<Reply<P
         ),
     };
     Ok(Reply::new(State::Done, Page { events, cursor }, next))
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct OwnAutonomy {
+    /// Whether the constitution has an evidence rule.
+    is_measured: bool,
+    /// Yours, as `redlatch -o json autonomy` prints them.
+    standings: Vec<serde_json::Map<String, Value>>,
+}
+
+pub(crate) async fn autonomy(door: Arc<Door>, _: Nothing) -> Result<Reply<OwnAutonomy>, Failure> {
+    let mut ledger = door
+        .ledger
+        .try_lock()
+        .map_err(|_| Failure::new(ExitCode::Unavailable, "an earlier call is still counting"))?;
+    let own = door.client.for_call().await?.signer().await?.0.subject;
+    let report = door.client.autonomy(&mut ledger, None).await?;
+    let standings = report
+        .standings
+        .iter()
+        .filter(|it| it.subject == own.subject_id.as_str());
+    let answer = OwnAutonomy {
+        is_measured: report.rule.is_some(),
+        standings: standings
+            .filter_map(|it| json!(it).as_object().cloned())
+            .collect(),
+    };
+    let next = Next::say("Go on with your work. You cannot raise your own tier.");
+    Ok(Reply::new(State::Done, answer, next))
 }

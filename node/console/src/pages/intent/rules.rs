@@ -38,15 +38,19 @@ pub(super) fn content(
         @else if !rows.is_empty() { div #rules { (table(["Term", "Before", "After"], rows.into_iter().map(cells))) } }
         (evidence(context, &intent.payload))
     };
-    let (view, is_open_reset) = (
-        context.live(),
-        knows_before && matches!(intent.payload, ActionPayload::ResetFrozen(_)),
-    );
+    let concerns = match &intent.payload {
+        ActionPayload::EvidenceChange(new) if knows_before => super::evidence::concerns(
+            rules.constitution.evidence_optional.as_deref(),
+            new.as_deref(),
+        ),
+        ActionPayload::ResetFrozen(_) if knows_before => {
+            stops::open_rollbacks(&context.live()).collect()
+        }
+        _ => Vec::new(),
+    };
     Content {
         about: html! { "a change of " code { (plain(intent.payload.resource())) } },
-        concerns: stops::open_rollbacks(&view)
-            .filter(|_| is_open_reset)
-            .collect(),
+        concerns,
         body,
         ..Content::default()
     }
@@ -167,6 +171,9 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
             })))
         }
         ActionPayload::BlockChange(change) => block_in_force(change, rules),
+        ActionPayload::EvidenceChange(_) => terms(&ActionPayload::EvidenceChange(
+            rules.constitution.evidence_optional.clone(),
+        )),
         ActionPayload::VerifierSetChange(_) => terms(&ActionPayload::VerifierSetChange(
             rules.roster.verifiers.clone(),
         )),
@@ -189,6 +196,10 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
                 .collect()
             }
         },
+        ActionPayload::RosterChange(it) if matches!(**it, RosterPayload::Builds(_)) => {
+            let listed = RosterPayload::Builds(rules.roster.builds.clone());
+            terms(&ActionPayload::RosterChange(Box::new(listed)))
+        }
         ActionPayload::RosterChange(change) => {
             if let RosterPayload::Promote(id) | RosterPayload::Remove(id) = &**change
                 && let Some(node) = rules.roster.nodes.iter().find(|it| it.node_id == *id)
@@ -370,6 +381,12 @@ mod tests {
                 "check unit in repo: command: {} > true",
                 unit_check().command
             )]
+        );
+        rules.roster.builds.nodes = vec![Digest::ZERO];
+        let no_lists = Box::new(RosterPayload::Builds(Default::default()));
+        assert_eq!(
+            rows(ActionPayload::RosterChange(no_lists), &rules),
+            [format!("build of a node: {} > -", Digest::ZERO)]
         );
         let demotion = GrantPayload::Demote(rules.grants[0].0.id(), Tier::A1);
         assert_eq!(

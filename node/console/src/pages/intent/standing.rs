@@ -9,6 +9,7 @@ use redlatch_terminal::screen;
 use redlatch_types::IntentDigest;
 use redlatch_types::records::{ActionClass, AuthorityVariant, SovereignActionIntentV1};
 
+use super::case;
 use crate::ConsoleContext;
 use crate::decision::UNDECIDED;
 use crate::html::{Tone, badge, list, plain, quoted, row, sentence, spaced, time_left};
@@ -88,7 +89,12 @@ impl<'a> Standing<'a> {
     }
 
     pub(super) fn live_address(&self, has_concerns: bool) -> String {
-        match MOVING.contains(&&*self.report.state) {
+        let history = self.context.history.read();
+        let action = history.index.action(&self.intent.digest());
+        // The history may lag, and a reviewer shows its verdict after the decision.
+        let is_incomplete = !history.is_caught_up
+            || action.is_none_or(|it| it.verdicts.values().any(Option::is_none));
+        match is_incomplete || MOVING.contains(&&*self.report.state) {
             true => format!(
                 "/live/intents/{}?concerns={has_concerns}",
                 self.report.intent
@@ -149,6 +155,7 @@ impl<'a> Standing<'a> {
         let action = history.index.action(&self.intent.digest());
         let items = html! {
             @for (verifiers, findings) in grouped(rejecting, |it| it.verdict != APPROVE) { li { strong { "Rejected by " (list(verifiers)) } (findings) } }
+            @if let Some((by, reason)) = action.and_then(|it| it.mark.as_ref()) { li { strong { "Marked as wrong by " (plain(by)) } ": " (quoted(reason)) } }
             @if !silent.is_empty() { li { "No advice yet from " (list(silent.iter().map(|it| it.verifier))) "." } }
             @if sentinel.verdict.as_ref().is_some_and(|it| it != "GREEN") { li { "The sentinel withholds its GREEN: " (quoted(&sentinel.reason)) } }
             @for person in self.live.iter().flat_map(|it| &it.decliners) {
@@ -198,6 +205,46 @@ impl<'a> Standing<'a> {
                         }
                         @for (verifiers, findings) in grouped(opinions.iter().filter(|it| !it.findings.is_empty()), |_| true) { strong { (list(verifiers)) } (findings) }
                     }
+                }
+            }
+        }
+    }
+
+    /// The sealed verdicts, and the form for a mark.
+    pub(super) fn case(&self) -> Markup {
+        let (view, history, intent) = (
+            self.context.live(),
+            self.context.history.read(),
+            &self.intent,
+        );
+        let rule = view
+            .rules
+            .as_ref()
+            .and_then(|it| it.constitution.evidence_optional.as_ref());
+        let is_unanswered = self
+            .live
+            .as_ref()
+            .is_some_and(|it| it.approvers.is_empty() && it.decliners.is_empty());
+        let can_seal =
+            self.expects_advice() && is_unanswered && intent.mission_id_optional.is_none();
+        let subjects = view.rules.iter().flat_map(|it| &it.subjects);
+        let expected = subjects.filter(|it| {
+            can_seal
+                && rule.is_some_and(|rule| {
+                    rule.hides_verdicts && rule.reviewers.contains(&it.subject_id)
+                })
+                && intent
+                    .payload
+                    .land()
+                    .is_some_and(|land| it.scopes.contains(&land.resource.repository))
+        });
+        let expected = Vec::from_iter(expected.map(|it| &it.subject_id));
+        let can_mark = rule.is_some() && intent.action.is_external() && self.report.state == "done";
+        html! {
+            dl #case {
+                @if let Some(action) = history.index.action(&intent.digest()) {
+                    (case::verdicts(action, &expected, self.is_undecided()))
+                    @if can_mark && action.mark.is_none() { (case::form(action, intent.measured_subject())) }
                 }
             }
         }

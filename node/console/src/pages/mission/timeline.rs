@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use redlatch_client::mission::show::position;
 use redlatch_client::mission::timeline::{Evidence, Timeline};
 use redlatch_types::MissionNumber;
-use redlatch_types::records::{GateVerdict, MissionChange};
+use redlatch_types::records::{GateVerdict, MissionChange, RELEASES};
 
 use crate::ConsoleContext;
 use crate::change::{self, compare::Range};
@@ -19,7 +19,7 @@ pub(super) fn steps(timeline: &Timeline) -> Markup {
         [
             html! { (quoted(&it.claim)) @if let Some(task) = &it.task { " " (quoted_title(task)) } span.about { (position(it)) " · " (plain(it.kind.as_ref().unwrap_or(&it.phase))) } },
             state(&it.state),
-            latest.and_then(|it| it.evidence.as_ref()).map_or_else(|| html! { (it.method) " of " code { (plain(&it.target)) } }, evidence),
+            latest.and_then(|it| it.evidence.as_ref()).map_or_else(|| html! { @if it.method == "landing" && it.target.starts_with(RELEASES) { "promotion to " } @else { (it.method) " of " } code { (plain(&it.target)) } }, evidence),
         ]
     });
     html! {
@@ -79,6 +79,8 @@ fn evidence(evidence: &Evidence) -> Markup {
         Evidence::Landing(digest, intent) => html! {
             @if let Some(land) = intent.payload.land() {
                 a href={ "/intents/" (digest) } { "commit " (short_id(hex::encode(&land.new.0))) } " on " (branch(land.resource.reference.as_str()))
+            } @else {
+                a href={ "/intents/" (digest) } { "promotion" } " to " code { (plain(intent.payload.resource())) }
             }
         },
         Evidence::Log {

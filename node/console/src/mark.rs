@@ -1,0 +1,53 @@
+//! A person marks an action as wrong. That can only lower autonomy, so it needs no passkey.
+
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use axum::routing::post;
+use redlatch_link::world;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::Routes;
+use crate::page::{json_answer, read_json};
+use crate::request::{Context, complete, parse};
+
+/// How long the answer waits until the history has the mark. The next page shows it from there.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// What the page sends.
+#[derive(Deserialize)]
+struct Form {
+    cause: String,
+}
+
+pub(crate) fn routes() -> Routes {
+    Router::new().route("/intents/{digest}/wrong", post(mark))
+}
+
+async fn mark(State(context): Context, Path(digest): Path<String>, body: Bytes) -> Response {
+    json_answer(complete(async {
+        let (intent, form) = (parse(&digest, "intent")?, read_json::<Form>(&body)?);
+        let client = context.common.client("approver")?;
+        client.mark_wrong(intent, form.cause.trim()).await?;
+        let is_shown = || {
+            context
+                .history
+                .read()
+                .index
+                .action(&intent)
+                .is_some_and(|it| it.mark.is_some())
+        };
+        let shown = async {
+            while !is_shown() {
+                world::sleep(POLL_INTERVAL).await;
+            }
+        };
+        let _ = world::timeout(HISTORY_TIMEOUT, shown).await;
+        Ok(json!({ "page": format!("/intents/{intent}") }))
+    }))
+}

@@ -1,0 +1,72 @@
+//! An action as a case: the sealed verdicts of reviewers, and a person's mark that it was wrong.
+
+use maud::{Markup, html};
+use redlatch_types::SubjectId;
+use redlatch_types::records::ReviewVerdict;
+
+use crate::history::index::Action;
+use crate::html::{Tone, badge, plain, quoted, row};
+
+/// `expected` are the reviewers that can still seal. No verdict is shown before the decision, whatever a node has sent.
+pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: bool) -> Markup {
+    let lines = html! {
+        @for (reviewer, verdict) in &action.verdicts {
+            div {
+                strong { (plain(reviewer)) } " "
+                @match verdict.as_ref().filter(|_| !is_undecided) {
+                    Some((it, summary)) => { (badge(if *it == ReviewVerdict::Approve { Tone::Good } else { Tone::Bad }, it.word())) " " (quoted(summary)) }
+                    None => { (badge(Tone::Plain, "sealed")) " Only the reviewer knows its verdict, and shows it after the decision." }
+                }
+            }
+        }
+        @for reviewer in expected.iter().filter(|it| !action.verdicts.contains_key(**it)) {
+            div { strong { (plain(reviewer)) } " has sealed no verdict yet. If you answer now, this landing is no case for that reviewer." }
+        }
+    };
+    html! { @if !lines.0.is_empty() { (row("Reviewers", lines)) } }
+}
+
+/// The form with which a person records an error of `agent`.
+pub(super) fn form(action: &Action, agent: &SubjectId) -> Markup {
+    row(
+        "An error?",
+        html! {
+            details #mark {
+                summary { span.link { "Mark it as wrong" } }
+                form data-propose={ "/intents/" (action.intent) "/wrong" } {
+                    p {
+                        "This records an error of " strong { (plain(agent)) } ", and of each reviewer that has approved it, unless it is older than the evidence rule or the agent's last demotion. "
+                        "Too many errors stop an agent of tier A3 or above, and lower its tier. A mark undoes nothing, and cannot be taken back."
+                    }
+                    label { "What was wrong?" input #cause type="text" required maxlength="500" autocomplete="off"; }
+                    button #propose type="submit" { "Record the error" }
+                }
+            }
+        },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::{MAIN, World, id};
+
+    use super::*;
+
+    #[test]
+    fn all_verdicts_look_the_same_until_the_decision() {
+        let mut world = World::new();
+        let digest = world.freeze_landing(MAIN, 0, 1);
+        let shown = |verdict: Option<ReviewVerdict>, is_undecided| {
+            let mut action = Action::new(digest, 0, &world.intent(digest), 0);
+            action
+                .verdicts
+                .insert(id("rita"), verdict.map(|it| (it, "<b>".to_owned())));
+            verdicts(&action, &[], is_undecided).0
+        };
+        for &verdict in ReviewVerdict::ALL {
+            assert_eq!(shown(Some(verdict), true), shown(None, true));
+            let later = shown(Some(verdict), false);
+            assert!(later.contains(verdict.word()) && later.contains("&lt;b&gt;"));
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! The evidence of a grant, a mode or a release, and what a change of the evidence rule gives up.
+
+use maud::{Markup, html};
+use redlatch_journal::evidence::{percent, upper_bound_ppm};
+use redlatch_types::SubjectId;
+use redlatch_types::records::{CaseRole, EvidenceRuleV1, MeasuredV1, MetricSpecV1, ReleaseTermsV1};
+
+use super::Content;
+use crate::html::{Tone, badge, plain, sentence, spaced, table, time};
+
+/// The evidence in one line.
+pub(super) fn verdict(it: &MeasuredV1) -> Markup {
+    html! {
+        div #evidence {
+            @if !it.has_rule { (badge(Tone::Doubt, "not measured")) " The constitution has no evidence rule." }
+            @else if it.measurements.is_empty() && it.manifest_optional.is_none() { (badge(Tone::Plain, "not measured")) " Persons still decide each action." }
+            @else {
+                (badge(Tone::Good, "meets the rule"))
+                @if !it.measurements.is_empty() { " Two runners have counted the cases, and agree." }
+                @if let Some(it) = &it.manifest_optional { " " (plain(&it.terms.name)) " " (plain(&it.version)) " has passed the gates that the rule requires." }
+            }
+        }
+    }
+}
+
+/// Adds the numbers that the intent has frozen.
+pub(super) fn add_to(content: &mut Content, measured: &MeasuredV1) {
+    if !measured.has_rule {
+        content.concerns.push(html! {
+            strong { "Not measured." }
+            @if measured.manifest_optional.is_some() { " The proposer has chosen the gates, the runners and the reviewers." }
+            @else { " Nothing has checked the evidence that the proposer names." }
+        });
+    }
+    let rows = measured.measurements.iter().flat_map(|it| {
+        let cohort = &it.cohort;
+        cohort.parts().zip(&it.counts).map(move |((action, scope), counts)| [
+            html! {
+                strong { (plain(&cohort.subject_id)) } " as " (cohort.role)
+                span.about { (spaced(action)) " on " code { (plain(&scope.repository)) ":" (plain(&scope.ref_prefix)) } }
+            },
+            html! { (counts.cases) },
+            html! { (counts.approvals) },
+            html! { (counts.errors) },
+            html! { (percent(upper_bound_ppm(counts.errors, counts.trials(cohort.role)))) },
+            time(it.expires_at),
+        ])
+    });
+    content.body = html! {
+        @if !measured.measurements.is_empty() {
+            div #measurements { (table(["Measured", "Cases", "Approvals", "Errors", "Upper bound", "Counts until"], rows)) }
+            p { a href="/autonomy" { "The rule, and the numbers now" } }
+        }
+        (content.body)
+    };
+}
+
+/// What speaks against replacing the rule `old`.
+pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1>) -> Vec<Markup> {
+    let Some(new) = new else {
+        return vec![
+            html! { strong { "Nothing is measured any more." } " Any file passes as evidence, and errors stop no agent." },
+        ];
+    };
+    let weaker = old.into_iter().flat_map(|old| weakenings(old, new));
+    let weaker = weaker.map(|it| html! { strong { "Weaker: " } (sentence(&it)) "." });
+    let restarted = CaseRole::ALL
+        .iter()
+        .filter(|it| old.is_some_and(|old| old.spec(**it) != new.spec(**it)));
+    let restarted =
+        restarted.map(|it| html! { "The cases of every " (it) " begin again at zero." });
+    let unmeasurable = (new.runners.len() < 2)
+        .then(|| html! { "It lists fewer than two runners, so no measurement can count." });
+    weaker.chain(restarted).chain(unmeasurable).collect()
+}
+
+fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
+    let mode_release = &old.mode_release_optional;
+    let general = those([
+        (
+            new.canary_actions > old.canary_actions,
+            "a canary allows more actions",
+        ),
+        (
+            new.canary_seconds < old.canary_seconds,
+            "a canary ends sooner",
+        ),
+        (
+            new.mode_delay_seconds < old.mode_delay_seconds,
+            "a higher mode begins sooner",
+        ),
+        (
+            mode_release.is_some() && *mode_release != new.mode_release_optional,
+            "a higher mode no longer needs its release",
+        ),
+        (
+            has_more(&old.runners, &new.runners),
+            "other runners may measure",
+        ),
+        (
+            new.runners.is_empty() && !old.runners.is_empty(),
+            "no runner reports errors to the sentinel",
+        ),
+    ]);
+    let mut found = Vec::from_iter(general.map(str::to_owned));
+    for &role in CaseRole::ALL {
+        found.extend(
+            of_spec(old.spec(role), new.spec(role)).map(|it| format!("for each {role}, {it}")),
+        );
+    }
+    for new in &new.releases {
+        let old = old.releases.iter().filter(|it| it.name == new.name);
+        found.extend(
+            old.flat_map(|old| of_release(old, new))
+                .map(|it| format!("in the release {}, {it}", new.name)),
+        );
+    }
+    found
+}
+
+fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'static str> {
+    those([
+        (new.cases_min < old.cases_min, "fewer cases are enough"),
+        (
+            new.approvals_min < old.approvals_min,
+            "fewer approvals are enough",
+        ),
+        (
+            new.high_risk_min < old.high_risk_min,
+            "fewer cases of high risk are enough",
+        ),
+        (
+            new.error_ppm_max > old.error_ppm_max,
+            "more errors are allowed",
+        ),
+        (
+            new.reversal_seconds < old.reversal_seconds,
+            "a case counts sooner",
+        ),
+        (
+            new.valid_seconds > old.valid_seconds,
+            "a measurement counts longer",
+        ),
+    ])
+}
+
+fn of_release(old: &ReleaseTermsV1, new: &ReleaseTermsV1) -> impl Iterator<Item = &'static str> {
+    let keeps_gates = old
+        .required()
+        .all(|gate| new.required().any(|it| it == gate));
+    those([
+        (!keeps_gates, "a required gate is dropped or changed"),
+        (old.branch != new.branch, "another branch counts"),
+        (has_more(&old.runners, &new.runners), "other runners count"),
+        (
+            has_more(&old.reviewers, &new.reviewers),
+            "other reviewers count",
+        ),
+    ])
+}
+
+fn has_more(old: &[SubjectId], new: &[SubjectId]) -> bool {
+    new.iter().any(|it| !old.contains(it))
+}
+
+/// The texts whose conditions hold.
+fn those<const N: usize>(all: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
+    all.into_iter()
+        .filter_map(|(holds, it)| holds.then_some(it))
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_kit::id;
+
+    use super::*;
+
+    #[test]
+    fn names_each_weakening_and_calls_no_stricter_rule_weaker() {
+        let strict = EvidenceRuleV1::new(vec![id("a"), id("b")]);
+        let mut weak = strict.clone();
+        weak.agent_spec.error_ppm_max += 1;
+        weak.reviewer_spec.high_risk_min -= 1;
+        weak.mode_delay_seconds -= 1;
+        weak.canary_actions += 1;
+        weak.runners.push(id("c"));
+        let count = |old, new, part| {
+            concerns(old, new)
+                .iter()
+                .filter(|it| it.0.contains(part))
+                .count()
+        };
+        assert_eq!(count(Some(&strict), Some(&weak), "Weaker"), 5);
+        assert_eq!(count(Some(&weak), Some(&strict), "Weaker"), 0);
+        assert_eq!(count(Some(&weak), Some(&strict), "begin again"), 2);
+        assert_eq!(count(Some(&strict), None, "Nothing is measured"), 1);
+        assert!(concerns(None, Some(&strict)).is_empty());
+    }
+
+    #[test]
+    fn an_intent_without_a_measurement_never_looks_measured() {
+        for has_rule in [false, true] {
+            let (measured, mut content) = (
+                MeasuredV1 {
+                    has_rule,
+                    ..MeasuredV1::default()
+                },
+                Content::default(),
+            );
+            add_to(&mut content, &measured);
+            assert!(verdict(&measured).0.contains("not measured"));
+            assert_eq!(content.concerns.is_empty(), has_rule);
+        }
+    }
+}

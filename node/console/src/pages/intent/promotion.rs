@@ -1,0 +1,76 @@
+//! The promotion of a release: what the candidate has passed, the program that publishes it, and the way back.
+
+use maud::{Markup, html};
+use redlatch_client::call::call_of;
+use redlatch_client::call::preview::InputPreview;
+use redlatch_client::{Client, ExitCode, Failure};
+use redlatch_types::records::{ManifestV1, ResourceRef, SovereignActionIntentV1};
+
+use super::Content;
+use crate::html::{Tone, badge, counted, listing, plain, problem, short_id};
+use crate::pages::release;
+
+/// The journal freezes a manifest only after its required gates and its review have passed.
+pub(super) async fn content(
+    client: &Client,
+    intent: &SovereignActionIntentV1,
+    manifest: &ManifestV1,
+) -> Content {
+    let (terms, digest) = (&manifest.terms, manifest.digest().to_string());
+    let mission = intent
+        .mission_id_optional
+        .as_ref()
+        .and_then(|it| it.number());
+    let report = client
+        .release(mission)
+        .await
+        .and_then(|it| match it.manifest.digest == digest {
+            true => Ok(it),
+            false => Err(Failure::new(
+                ExitCode::Error,
+                "a node has sent the results of another candidate",
+            )
+            .hint("tell the operators")),
+        });
+    let channel = match intent.payload.resource() {
+        ResourceRef::External(it) => terms.channel_of(&it),
+        _ => None,
+    };
+    let publication = publication(client, intent, manifest).await;
+    let mut concerns = Vec::from_iter(report.iter().flat_map(release::concerns));
+    if report.is_err() || publication.is_err() {
+        concerns.push(html! { "This page cannot show every part of the release." });
+    }
+    Content {
+        title: channel.map(|it| html! { "Promote " (plain(&terms.name)) " " (plain(&manifest.version)) " to " (it) }),
+        about: html! { "the manifest " (short_id(digest)) " in " strong { (plain(&terms.realm)) } },
+        concerns,
+        checks: Some(html! { (badge(Tone::Good, "passed")) " " (counted(terms.required().count(), "required gate")) " and the review" }),
+        body: html! {
+            (release::results(Some(&report)))
+            (publication.unwrap_or_else(|it| html! { div data-unread { (problem(&it)) } }))
+        },
+    }
+}
+
+async fn publication(
+    client: &Client,
+    intent: &SovereignActionIntentV1,
+    manifest: &ManifestV1,
+) -> Result<Markup, Failure> {
+    let proposer = &intent.proposer_subject_id;
+    let payload = call_of(intent)
+        .ok_or_else(|| Failure::new(ExitCode::Error, "the promotion names no channel"))?;
+    let preview = client.call_preview(&payload, proposer).await?;
+    let mut inputs = payload.call.inputs.iter().zip(&preview.inputs);
+    let plan = inputs.rfind(|(it, _)| it.digest == manifest.rollback_plan.digest);
+    Ok(html! {
+        h2 { "The rollback plan" }
+        @match plan {
+            Some((_, InputPreview::Text(text))) => (listing(proposer.as_str(), text)),
+            _ => p.warning data-unread { "This page cannot show it. " code { "redlatch release show --out DIR" } " saves all files." },
+        }
+        h2 { "What publishes it" }
+        (listing("the effector's operator", &preview.definition))
+    })
+}

@@ -1,0 +1,105 @@
+//! The gates, the review and the files of a release, for the pages of its mission and of its promotions.
+
+use maud::{Markup, html};
+use redlatch_client::Failure;
+use redlatch_client::answer::{ReleaseManifest, ReleaseReport, ReleaseResult};
+use redlatch_journal::evidence::GateState;
+
+use super::actions::state;
+use crate::change;
+use crate::html::{Tone, badge, list, plain, problem, quoted, short_id, spaced, table};
+
+/// All results, as a node reports them.
+pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Markup {
+    html! {
+        @if let Some(report) = report {
+            section #release {
+                h2 { "Gates and review" }
+                @match report {
+                    Ok(it) => { (gates(it)) (files(&it.manifest)) }
+                    Err(failure) => div data-unread { (problem(failure)) },
+                }
+            }
+        }
+    }
+}
+
+/// The gates that have failed, and those that will never run.
+pub(super) fn concerns(report: &ReleaseReport) -> Vec<Markup> {
+    let results = || report.gates.iter().chain([&report.review]);
+    let failed = results().filter(|it| it.state == GateState::Failed.word());
+    let failed = failed.map(|it| html! { strong { (plain(&it.name)) } " has failed, so this candidate cannot be promoted." });
+    let skipped = list(results().filter(|it| !it.is_required).map(|it| &it.name));
+    let skipped = (!skipped.is_empty())
+        .then(|| html! { "Not required, and not run: " strong { (skipped) } "." });
+    failed.chain(skipped).collect()
+}
+
+fn gates(report: &ReleaseReport) -> Markup {
+    let results = report.gates.iter().chain([&report.review]);
+    let rows = results.map(|it| result(it, &report.manifest));
+    let last = [
+        html! { strong { (plain(&report.final_gate)) } span.about { "needs every gate, and both channels" } },
+        match report.is_final_gate_claimed {
+            true => badge(Tone::Good, "claimed"),
+            false => badge(Tone::Plain, "not claimed"),
+        },
+        html! { "in " @if report.channels.is_empty() { "no channel" } @else { (list(&report.channels)) } },
+    ];
+    html! { div #gates { (table(["Gate", "Result", "Details"], rows.chain([last]))) } }
+}
+
+fn result(it: &ReleaseResult, manifest: &ReleaseManifest) -> [Markup; 3] {
+    let by = html! { @if let Some(by) = &it.by { "by " (plain(by)) } };
+    let log = it.log_digest.as_ref().and_then(|it| it.parse().ok());
+    [
+        html! { strong { (plain(&it.name)) } },
+        html! { (state(&it.state)) @if !it.is_required { span.about { "not required" } } },
+        html! {
+            @match (manifest.repository.parse(), log) {
+                (Ok(repository), Some(log)) => (change::log(&repository, &manifest.commit, &log, by)),
+                _ => (by),
+            }
+            @for text in [&it.about].into_iter().chain(&it.findings).filter(|it| !it.is_empty()) { div.finding { (quoted(text)) } }
+        },
+    ]
+}
+
+fn files(manifest: &ReleaseManifest) -> Markup {
+    let rows = manifest.files.iter().map(|it| {
+        [
+            html! { code { (plain(&it.name)) } },
+            html! { (spaced(&it.kind)) },
+            html! { (it.bytes) },
+            short_id(&it.sha256),
+        ]
+    });
+    html! {
+        h2 { "Files" }
+        p.byline { "Manifest " (short_id(&manifest.digest)) " · commit " (short_id(&manifest.commit)) " in " strong { (plain(&manifest.repository)) } }
+        (table(["File", "Kind", "Bytes", "SHA-256"], rows))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn tells_passed_failed_and_not_run_apart() {
+        let gate = |name, state| json!({ "name": name, "state": state, "is_required": name != "g3", "about": "<b>", "findings": ["<b>"] });
+        let report = json!({
+            "mission": "m1", "state": "open", "channels": [], "final_gate": "g10", "is_final_gate_claimed": false,
+            "manifest": { "digest": "", "name": "app", "version": "1", "repository": "app", "commit": "", "files": [] },
+            "gates": [gate("g1", "passed"), gate("g2", "failed"), gate("g3", "not_run")], "review": gate("review", "not_run"),
+        });
+        let report = serde_json::from_value(report).unwrap();
+        let page = gates(&report).0;
+        let parts = [">passed<", ">failed<", ">not run<", ">not claimed<", "<b>"];
+        assert_eq!(parts.map(|it| page.matches(it).count()), [1, 1, 2, 1, 0]);
+        let [failed, skipped] = concerns(&report).try_into().unwrap();
+        assert!(failed.0.contains(">g2<") && skipped.0.contains(">g3<"));
+    }
+}
