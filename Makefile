@@ -2,7 +2,7 @@
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help build release test interop macos demo chaos check fix sim explore fuzz bench package
+.PHONY: help build release test interop macos demo chaos check fix sim explore fuzz bench package ship
 
 ARGS ?=
 SEEDS ?=
@@ -65,3 +65,6 @@ bench: ## compares the speed of redlatch with that of etcd (ARGS="...": options 
 package: ## makes Debian packages of the release build (ARGS="...": options of the script)
 	@deploy/prerequisites.sh
 	@deploy/package.sh $(ARGS)
+
+ship: ## lets the installed redlatch test and promote the packages of HEAD (ARGS="--previous DIR ...")
+	@deploy/release.sh $(ARGS)

@@ -62,19 +62,20 @@ put() {
 }
 
 # The maintainer scripts create the account and stop a removed service. They never start one.
+# Under `dpkg --root` they change only that folder.
 scripts() {
     cat > "$root/DEBIAN/postinst" <<END
 #!/bin/sh
 set -e
 if [ "\$1" = configure ]; then
-    systemd-sysusers $1.conf
-    if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+    systemd-sysusers \${DPKG_ROOT:+--root="\$DPKG_ROOT"} $1.conf
+    if [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 fi
 END
     cat > "$root/DEBIAN/prerm" <<END
 #!/bin/sh
 set -e
-if [ "\$1" = remove ] && [ -d /run/systemd/system ]; then systemctl disable --now $1.service; fi
+if [ "\$1" = remove ] && [ -z "\$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then systemctl disable --now $1.service; fi
 END
     chmod 755 "$root/DEBIAN/postinst" "$root/DEBIAN/prerm"
 }

@@ -1,0 +1,221 @@
+#!/usr/bin/env bash
+# The gates of brief.toml. Each puts the packages of $REDLATCH_ARTIFACTS into a temporary folder, and runs only their
+# programs, on a development organism of its own.
+#
+#   deploy/release/gate.sh baseline | truth | demo [OPTION] | chaos | rehearsal
+set -Eeuo pipefail
+candidate="${REDLATCH_ARTIFACTS:?name the folder with the files of the candidate}"
+# The processes would read these variables as settings.
+unset "${!REDLATCH_@}"
+source="$PWD" work="$(mktemp -d)"
+root="$work/root" organism="$work/organism" repo="$work/organism/repositories/demo.git"
+export HOME="$work" TMPDIR="$work" PATH="$root/usr/bin:/usr/bin:/bin:/usr/sbin:/sbin"
+nodes=(nodes/n{1,2,3}/node)
+parties=(verifiers/v{1,2,3,4}/verifier actuator/actuator sentinel/sentinel)
+declare -A pids
+trap 'echo "FAILED in line $LINENO: $BASH_COMMAND" >&2' ERR
+trap '{ kill -KILL $(jobs -p) || true; wait; } 2>/dev/null; rm -rf "$work"' EXIT
+cd "$work"
+
+tool() { redlatch --dir "$organism" "$@"; }
+
+# holds CONDITION FILE: the JSON in the file meets a condition of jq.
+holds() { [ "$(jq "$1" "$2")" = true ] || { echo "not $1: $(cat "$2")" >&2 && false; }; }
+
+eventually() {
+    local end=$((SECONDS + 120))
+    until "$@" >last-try 2>&1; do
+        if [ "$SECONDS" -gt "$end" ]; then
+            tail -n 10 "$organism"/logs/* last-try
+            return 1
+        fi
+        sleep 0.2
+    done
+}
+
+# The folder has no database of the system's packages, so dpkg cannot check dependencies.
+in_root() {
+    mkdir -p "$root"/var/lib/dpkg/{info,updates}
+    dpkg --root="$root" --log=/dev/null --force-not-root,depends,script-chrootless,unsafe-io "$@" >dpkg.log 2>&1 ||
+        { cat dpkg.log && false; }
+}
+
+unpack() {
+    in_root --unpack "$1"/*.deb
+    echo "packages $(dpkg-deb --field "$1"/redlatch_*.deb Version)"
+}
+
+start() {
+    local it
+    for it in "$@"; do
+        "redlatch-${it##*/}" --config "$organism/$it.toml" >>"$organism/logs/${it//\//-}" 2>&1 &
+        pids[$it]=$!
+    done
+}
+
+# stop SIGNAL PROCESS...
+stop() {
+    local it
+    for it in "${@:2}"; do kill "-$1" "${pids[$it]}"; done
+    for it in "${@:2}"; do wait "${pids[$it]}" || [ "$1" = KILL ]; done 2>/dev/null
+}
+
+await_ready() {
+    local it address
+    for it in "$@"; do
+        address="$(sed -n 's/^diagnostics = "\(.*\)"$/\1/p' "$organism/$it.toml")"
+        eventually curl --silent --fail-with-body --max-time 5 --noproxy '*' "http://$address/readyz"
+    done
+}
+
+found() {
+    redlatch init --dev "$organism" >/dev/null
+    start "${nodes[@]}" "${parties[@]}"
+    await_ready "${nodes[@]}" "${parties[@]}"
+    git config --global user.name agent
+    git config --global user.email agent@example.com
+    git init --quiet --bare -b main "$repo"
+    git init --quiet -b main clone
+    tool gate install --repo "$repo" >/dev/null
+}
+
+land() (
+    cd clone
+    echo "$1" >>notes
+    git add notes
+    git commit --quiet -m "$1"
+    commit="$(git rev-parse HEAD)"
+    {
+        tool gate attest --repo . --commit "$commit" --command "cat notes" --out ../receipt &&
+            tool land --repo "$repo" --ref refs/heads/main --commit "$commit" --evidence ../receipt --wait 120
+    } >../land.log 2>&1 || { cat ../land.log && false; }
+    [ "$(git -C "$repo" rev-parse main)" = "$commit" ]
+    echo "landed $1"
+)
+
+has_status() {
+    tool -o json status >status.json || true
+    holds "$1" status.json
+}
+
+await_installed_build() {
+    eventually has_status "[.nodes[].build_id] | unique == [\"$(sha256sum <"$root/usr/bin/redlatch-node" | cut -c-64)\"]"
+}
+
+# Decides every leaf again.
+verify_journal() {
+    tool snapshot save "$1" >/dev/null
+    redlatch -o json snapshot verify "$1" | jq -r '"verified \(.leaves) leaves"'
+}
+
+gate_baseline() {
+    # systemd-sysusers would create these files for root alone.
+    mkdir -p "$root/etc"
+    touch "$root"/etc/{shadow,gshadow}
+    in_root --install "$candidate"/*.deb
+    for it in node verifier sentinel actuator runner; do
+        grep "^redlatch-$it:" "$root/etc/passwd"
+        "redlatch-$it" --version
+    done
+    redlatch receipt verify --policy "$source"/tests/frozen/receipt-production.{policy,tlog-proof}
+    tar --extract --file "$source/tests/released/7760cd70/missions.tar.gz"
+    redlatch snapshot verify backup
+}
+
+gate_truth() {
+    unpack "$candidate"
+    found
+    await_installed_build
+    land once
+    land twice
+    tool -o json manifest >manifest.json
+    digest="$(jq --compact-output --join-output '.manifest_sha256 = ""' manifest.json | sha256sum | cut -c-64)"
+    holds ".manifest_sha256 == \"$digest\"" manifest.json
+    has_status '.drifts == []'
+    git -C "$repo" -c core.hooksPath=/dev/null update-ref refs/heads/main main~1
+    redlatch --dir "$organism" gate watch --repo "$repo" >"$organism/logs/gate" 2>&1 &
+    eventually has_status '[.drifts[].kind] == ["moved"]'
+    jq -r '.drifts[].text' status.json
+}
+
+gate_demo() {
+    unpack "$candidate"
+    redlatch demo "$@"
+}
+
+landings() { grep -c ' landed$' "$organism/logs/chaos" || true; }
+has_more_landings() { [ "$(landings)" -gt "$1" ]; }
+# Each of the two branches may have a landing that was decided earlier.
+await_landing() { eventually has_more_landings $(($(landings) + 2)) && echo "landed $1"; }
+
+# have_held REPORT PROMISES: no promise is broken, and these were tested.
+have_held() { holds ".promises | all(.state != \"broken\") and $2 - map(select(.state == \"held\").name) == []" "$1/report.json"; }
+
+# `redlatch chaos` cannot make its hosts in the sandbox. So it observes, and this script injects the faults.
+gate_chaos() {
+    unpack "$candidate"
+    found
+    touch "$organism/logs/chaos"
+    local observe=(redlatch --dir "$organism" chaos --observe --repo "$repo")
+    "${observe[@]}" --branch a --branch b --minutes 60 --out faults 2>>"$organism/logs/chaos" &
+    local observer=$! leader
+    await_landing "without a fault"
+    eventually has_status '[.nodes[] | select(.role == "leader")] | length == 1'
+    leader="nodes/$(jq -r '.nodes[] | select(.role == "leader").name' status.json)/node"
+    kill -STOP "${pids[$leader]}"
+    await_landing "while the leader was paused"
+    kill -CONT "${pids[$leader]}"
+    stop KILL "${parties[0]}"
+    await_landing "without a verifier"
+    stop KILL "${nodes[@]}" "${parties[@]:1}"
+    start "${nodes[@]}" "${parties[@]}"
+    await_landing "after all processes were killed"
+    # The run ends with its last fault, however slow the machine is. Its verdict is then `incomplete`.
+    kill -TERM "$observer"
+    wait "$observer" || true
+    have_held faults '["nothing_lost", "used_once", "moves_have_markers", "statuses_fresh"]'
+    "${observe[@]}" --branch c --minutes 0 --out red --red-by "$organism/clients/operator/client.toml"
+    have_held red '["nothing_after_latch"]'
+}
+
+restart() {
+    local it
+    for it in "$@"; do
+        "redlatch-${it##*/}" --config "$organism/$it.toml" config check >/dev/null
+        stop TERM "$it"
+        start "$it"
+        await_ready "$it"
+    done
+}
+
+# Moves one process after the other to the packages in a folder.
+roll_to() {
+    unpack "$1"
+    restart "${nodes[@]::2}"
+    land "with both builds"
+    restart "${nodes[@]:2}" "${parties[@]}"
+    await_installed_build
+}
+
+gate_rehearsal() {
+    mkdir previous
+    tar --extract --directory previous --file "$candidate/previous.tar"
+    unpack previous
+    found
+    land "before the upgrade"
+    roll_to "$candidate"
+    land "after the upgrade"
+    roll_to previous
+    land "after going back"
+    verify_journal by-previous
+    roll_to "$candidate"
+    eventually tool -o json upgrade check
+    level="$(jq -r .supported_level last-try)"
+    jq -r '"raising the level from \(.feature_level) to \(.supported_level)"' last-try
+    tool raise-level
+    eventually has_status ".feature_level == \"$level\""
+    land "at level $level"
+    verify_journal by-candidate
+}
+
+"gate_${1:?name a gate}" "${@:2}"
