@@ -55,8 +55,8 @@ fn an_agent_earns_a3_from_its_cases_and_loses_it_after_reverts() {
     the_canary_allows_one_landing(&clone);
     two_errors_cost_the_tier(&clone);
 
-    clone.json("operator", "journal export ../export");
-    let audit = clone.json("operator", "journal verify ../export");
+    clone.json("operator", "snapshot save ../saved");
+    let audit = clone.json("operator", "journal verify ../saved");
     assert_eq!(
         (&audit["measurements"], &audit["false_measurements"]),
         (&json!("8"), &json!([]))
@@ -183,6 +183,8 @@ fn two_errors_cost_the_tier(clone: &Checkout) {
     );
     decide(clone, "grant restore agent --tier A3");
     assert_standing(clone, &json!({"tier": "A2", "acts_alone": false}));
+    Answer::of(&mut clone.command("approver", &mark("HEAD~3")))
+        .assert_exit(0, &["no number has changed"]);
     propose(clone, PROMOTE).assert_exit(REFUSED, &["2 more cases"]);
     assert_eq!(latches()[1], Value::Null, "two runners must cause one stop");
 }

@@ -40,11 +40,33 @@ pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
         return common.print(&answer, |it| common.repeat_dir_in(&text(it), &["propose"]));
     };
     let name = pasted_id(&landing).unwrap_or(landing);
-    for intent in client.landings_named(&name, Path::new(".")).await? {
-        common.print(&client.mark_wrong(intent, &reason).await?, marked_text)?;
+    let (intents, mut ledger) = client.landings_named(&name, Path::new(".")).await?;
+    let before = errors(client.autonomy(&mut ledger, None).await?);
+    let mut is_new = false;
+    for intent in intents {
+        let marked = client.mark_wrong(intent, &reason).await?;
+        is_new |= !marked.is_repeat;
+        common.print(&marked, marked_text)?;
     }
-    output::note("a mark reverts nothing; redlatch autonomy shows the new numbers");
+    // The marks are recorded, so a failure to count them is no failure of the command.
+    let after = client.autonomy(&mut ledger, None).await.map(errors);
+    if is_new && after == Ok(before) {
+        output::note(
+            "warning: no number has changed: the landing was an error already, is older than the rule or the last \
+             demotion, or is outside the agent's grants. redlatch propose grant demote lowers a tier",
+        );
+    }
+    output::note("a mark reverts nothing; redlatch autonomy shows the numbers");
     Ok(0)
+}
+
+/// What a new error changes. After a demotion that is only the tier.
+fn errors(answer: Autonomy) -> Vec<(u64, u64, Option<String>)> {
+    answer
+        .standings
+        .into_iter()
+        .map(|it| (it.errors.0, it.recent_errors.0, it.tier))
+        .collect()
 }
 
 fn marked_text(it: &Marked) -> String {
@@ -82,7 +104,12 @@ fn text(answer: &Autonomy) -> String {
             &Vec::from_iter(answer.standings.iter().map(row)),
         ));
     }
-    parts.extend(answer.standings.iter().map(details));
+    parts.extend(
+        answer
+            .standings
+            .iter()
+            .map(|it| details(it, &answer.standings)),
+    );
     parts.join("\n")
 }
 
@@ -141,11 +168,16 @@ fn row(it: &Standing) -> Vec<String> {
     cells
 }
 
-fn details(it: &Standing) -> String {
-    let mut lines = vec![(
-        it.subject.as_str(),
-        format!("on {} {}", it.resources, it.summary),
-    )];
+fn details(it: &Standing, all: &[Standing]) -> String {
+    let summary = match all
+        .iter()
+        .filter(|other| other.subject == it.subject)
+        .count()
+    {
+        1 => it.summary.clone(),
+        _ => format!("{} ({} {})", it.summary, it.action, it.resources),
+    };
+    let mut lines = vec![(it.subject.as_str(), summary)];
     if it.recent.0 > it.cases.0 + it.pending.0 {
         lines.push((
             "  errors",

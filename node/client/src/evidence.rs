@@ -144,6 +144,7 @@ fn unanswered(open: &Measuring, rules: &InForce) -> Failure {
     let silent = listed.filter(|runner| open.reports.iter().all(|(it, _)| it != *runner));
     let silent = Vec::from_iter(silent.map(|it| it.as_str())).join(", ");
     Failure::new(ExitCode::Unavailable, format!("unavailable: no measurement of {} from {silent}", open.cohort.subject_id)).hint(
-        "two listed runners must run as services, outside any stop, and belong to other persons than the subject; a higher --deadline waits longer",
+        "two listed runners must run outside any stop, belong to other persons than the subject, and reach a sentinel with \
+         the signal autonomy/errors: see their /readyz. A higher --deadline waits longer",
     )
 }

@@ -24,6 +24,7 @@ const DIGITS_MIN: usize = 7;
 
 impl Client {
     /// The intent with this digest, or every landing of this commit. Git in `folder` resolves a name such as HEAD.
+    /// Also returns the leaves that the search has read.
     ///
     /// # Errors
     /// [`Failure`] if the name means no landed commit, or several.
@@ -31,12 +32,13 @@ impl Client {
         &self,
         name: &str,
         folder: &Path,
-    ) -> Result<Vec<IntentDigest>, Failure> {
+    ) -> Result<(Vec<IntentDigest>, Ledger), Failure> {
+        let mut ledger = Ledger::default();
         let client = self.for_call().await?;
         if let Ok(intent) = name.parse()
             && client.indexed(IndexKey::Frozen(intent)).await?.is_some()
         {
-            return Ok(vec![intent]);
+            return Ok((vec![intent], ledger));
         }
         let resolved = Git::in_folder(folder).named_commit(name);
         let digits = resolved.map_or_else(|_| name.to_ascii_lowercase(), |(id, _)| id.to_string());
@@ -49,12 +51,12 @@ impl Client {
                     found.entry(commit).or_default().insert(intent);
                 }
             };
-            client.read_leaves(&mut Ledger::default(), observe).await?;
+            client.read_leaves(&mut ledger, observe).await?;
         }
         match found.len() {
             0 => Err(usage(&format!("{name} is no intent, and no landing has moved a ref to it"))
                 .hint("name the last commit of the landing, or its intent: redlatch journal tail lists both")),
-            1 => Ok(found.into_values().flatten().collect()),
+            1 => Ok((found.into_values().flatten().collect(), ledger)),
             _ => Err(usage(&format!("several landed commits begin with {name}")).hint("give the full id")),
         }
     }

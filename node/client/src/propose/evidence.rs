@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use redlatch_journal::evidence::{Shortfall, percent, shortfall, upper_bound_ppm};
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, CaseCountsV1, CaseRole, EvidenceRuleV1, MetricSpecV1, ReleaseTermsV1,
-    Tier,
+    ActionPayload, ActorKind, BadRule, CaseCountsV1, CaseRole, EvidenceRuleV1, MetricSpecV1,
+    ReleaseTermsV1, Tier,
 };
 use redlatch_types::{Name, SubjectId};
 
@@ -105,6 +105,10 @@ impl Evidence {
         for text in warnings(in_force, &rule) {
             client.reporter().notice(format!("warning: {text}"));
         }
+        if in_force.evidence_rule().is_none() {
+            client.reporter().notice("note: errors demote an agent only while a listed runner runs, and if the sentinel has the signal \
+                 autonomy/errors. An upgraded organism lacks it: see docs/operate/sentinel.md#demotion");
+        }
         Ok(ActionPayload::EvidenceChange(Some(Box::new(rule))))
     }
 
@@ -191,7 +195,11 @@ fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
 fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
     rule.validate().map_err(|fault| {
         usage(&format!("invalid evidence rule: {fault}"))
-            .hint("redlatch help propose evidence lists the options")
+            .hint(match fault {
+BadRule::Counts => "check --cases, --approvals and --high-risk together",
+BadRule::Times => "write at most 28d, and keep --mode-delay below the --valid-for of agents and of reviewers",
+_ => "redlatch help propose evidence lists the options",
+})
     })?;
     let of_releases = rule
         .releases
