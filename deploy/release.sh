@@ -57,7 +57,7 @@ install -m 755 deploy/release/scripted-reviewer.sh "$work"
 
 echo "== the installed build $(sha256sum <"$installed" | cut -c-12) starts an organism"
 # The sandbox shows what PATH names. No landing happens here, so the check never runs.
-PATH=/usr/bin:/bin "$installed" dev ../organism --ready-within 300 --repo . --check "make test" \
+PATH=/usr/bin:/bin "$installed" dev ../organism --ready-within 300 --repository redlatch --repo . --check "make test" \
     --reviewer "$work/scripted-reviewer.sh" --actions ../actions >"$out/logs/dev.log" 2>&1 &
 until grep -qs '^ready' "$out/logs/dev.log"; do
     kill -0 $! 2>/dev/null || { cat "$out/logs/dev.log" >&2 && exit 1; }
@@ -89,6 +89,6 @@ done
 
 echo "== redlatch release verify"
 cp ../organism/trust-policy.txt "$out"
-"$installed" release verify "$out/proof" --policy "$out/trust-policy.txt"
+"$installed" release verify "$out/proof" --policy "$out/trust-policy.txt" | tail -n 4
 diff --recursive --brief "$out/proof/files" "$out/channels/stable/"
 echo "== $out/channels/stable has the tested files, after $SECONDS s"
