@@ -73,11 +73,11 @@ impl Product {
     }
 
     #[track_caller]
-    fn confirmed(&self, mission: &str) -> Landing {
+    fn confirmed(&self, mission: &str, words: &str) -> Landing {
         let confirm = format!("mission confirm {mission}");
-        let release = self.release("1.0", &confirm);
+        let release = self.release(words, &confirm);
         Answer::of(&mut self.clone.command("approver", &format!("{confirm} --yes")))
-            .assert_exit(0, &["artifact: app-1.0", "NOT RUN: windows"]);
+            .assert_exit(0, &["artifact: app-1.", "NOT RUN: windows"]);
         release
     }
 
@@ -147,7 +147,7 @@ fn a_release_promotes_only_the_bytes_that_were_tested_and_reviewed() {
         .run(&format!("release new 1.0 --brief {weaker}"))
         .assert_exit(REFUSED, &["other gates"]);
 
-    product.confirmed("m2").assert_exit(
+    product.confirmed("m2", "1.0").assert_exit(
         REFUSED,
         &["gate rehearsal has failed", "rehearsed: No such file"],
     );
@@ -158,12 +158,13 @@ fn a_release_promotes_only_the_bytes_that_were_tested_and_reviewed() {
 
     let _reviewer = product.start_reviewer();
     the_effector_hashes_the_files_before_each_promotion(&product);
+    a_rollback_ends_the_next_release(&product);
     clone.json("agent", "release new 1.0 --out out");
     assert_eq!(
         fs::read(organism.path("signals/builds"))
             .expect("built")
             .len(),
-        3,
+        4,
         "one for each candidate"
     );
     clone
@@ -193,7 +194,7 @@ fn a_runner_fails_a_commit_that_has_not_landed(product: &Product) {
         product.organism.bare().display()
     ));
     product
-        .confirmed("m1")
+        .confirmed("m1", "1.0")
         .assert_exit(REFUSED, &["gate test has failed", "refs/heads/main"]);
     clone.git(&format!("config --unset {redirect}"));
     clone.git(&format!("reset -q --hard {landed}"));
@@ -201,7 +202,7 @@ fn a_runner_fails_a_commit_that_has_not_landed(product: &Product) {
 
 fn silence_is_no_approval_and_a_red_ends_the_wait(product: &Product) {
     let (organism, clone) = (&product.organism, &product.clone);
-    let mut release = product.confirmed("m3");
+    let mut release = product.confirmed("m3", "1.0");
     release.wait_for("waiting for the review");
     clone
         .run("release new 1.0 --wait 0")
@@ -250,8 +251,11 @@ fn the_effector_hashes_the_files_before_each_promotion(product: &Product) {
         .assert_exit(REFUSED, &["differs from the manifest"]);
     assert!(product.published("stable").is_none());
 
-    flip_one_bit(&stored);
-    let release = product.release("1.0", "stable waits for persons");
+    fs::remove_file(&stored).expect("writable");
+    clone
+        .run("release new 1.0")
+        .assert_exit(REFUSED, &["does not have the file"]);
+    let release = product.release("1.0 --out out", "stable waits for persons");
     clone.approve();
     release.assert_exit(0, &["m3, complete", "not claimed"]);
     assert!(product.published("stable") == Some(tested));
@@ -259,6 +263,28 @@ fn the_effector_hashes_the_files_before_each_promotion(product: &Product) {
         product.results("m3"),
         "passed passed not_run passed canary stable"
     );
+}
+
+fn a_rollback_ends_the_next_release(product: &Product) {
+    let (organism, clone) = (&product.organism, &product.clone);
+    let mut release = product.confirmed("m4", "1.1 --to canary");
+    release.wait_for("canary waits for persons");
+    let read = clone.approve();
+    let intent = read.split_whitespace().nth(1).expect("the approved intent");
+    release.assert_exit(0, &[]);
+    clone.json(
+        "operator",
+        &format!("red raise --scope intent:{intent} --verb rollback --reason drill"),
+    );
+    eventually("the effector answers the order", STEP_TIMEOUT, || {
+        (clone.json("operator", &format!("intent show {intent}"))["state"] == "not_undone")
+            .then_some(())
+    });
+    organism.wait_until_stops_end("after the rollback");
+    organism.propose_and_approve(&["reset", "--cause", "rollback"]);
+    clone
+        .run("release new 1.1")
+        .assert_exit(REFUSED, &["m4 has ended", "rollback plan"]);
 }
 
 fn the_offline_check_finds_each_change(product: &Product) {
@@ -297,9 +323,15 @@ fn the_offline_check_finds_each_change(product: &Product) {
         product.verify(&[]).assert_exit(1, &[reason]);
         fs::remove_file(out.join(added)).expect("writable");
     }
-    product
-        .verify(&[])
-        .assert_exit(0, &["fixed by the evidence rule", "not claimed"]);
+    let verified = product.verify(&["-o", "json"]).json();
+    assert_eq!(
+        [
+            &verified["valid"],
+            &verified["has_rule"],
+            &verified["release"]["is_final_gate_claimed"]
+        ],
+        [true, true, false]
+    );
 
     let read = |name| {
         serde_json::from_slice::<Value>(&fs::read(file(name)).expect("readable")).expect("JSON")

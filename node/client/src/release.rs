@@ -16,21 +16,22 @@ mod stage;
 mod tests;
 mod transfer;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::future::join_all;
 use redlatch_journal::evidence::Candidate;
 use redlatch_journal::mission::Mission;
 use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::records::{ManifestV1, ReleaseChannel, Text};
-use redlatch_types::{Canonical, MissionNumber};
+use redlatch_types::{Canonical, MissionNumber, Name};
 
 use crate::answer::ReleaseReport;
 use crate::client::Client;
 use crate::failure::{Failure, Unsuccessful, usage};
 use crate::git::{Git, ObjectId};
-use crate::mission::facts::{fetch_brief, fetch_live, fetch_state};
+use crate::mission::facts::{fetch_brief, fetch_live, fetch_state, fetch_unproven_brief};
 use brief::Brief;
 use stage::Stage;
 
@@ -38,6 +39,10 @@ pub use brief::gates_of;
 pub use folder::verify;
 pub use transfer::PIECE_BYTES_MAX;
 pub(crate) use transfer::Store;
+
+/// How many of the latest missions are searched for a released version, and how many are read at a time.
+const SEARCHED_MISSIONS_MAX: usize = 1_024;
+const MISSIONS_PER_READ: usize = 32;
 
 /// A request to release one commit.
 #[derive(Clone, Debug)]
@@ -54,6 +59,8 @@ pub struct NewRelease {
     pub to: ReleaseChannel,
     /// How long to wait after the build.
     pub wait: Duration,
+    /// A folder that [`Client::save_release`] has written. A repeat sends from it what the effector has lost.
+    pub saved: Option<PathBuf>,
 }
 
 impl Client {
@@ -121,6 +128,7 @@ async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, F
             "{} has this candidate, so nothing is built",
             mission.id()
         ));
+        restore_files(client, mission, request.saved.as_deref()).await?;
         return Ok(mission);
     }
     let manifest = build::candidate(client, &brief, &request.source, version, commit).await?;
@@ -161,10 +169,7 @@ async fn earlier(
             .reporter()
             .notice(drive::give_up(client, mission, &reason).await?);
     }
-    let is_same = |it: &Candidate| {
-        it.is_released() && it.manifest.terms.name == name && it.manifest.version == *version
-    };
-    match candidates(client).await?.into_iter().find(is_same) {
+    match released(client, &name, version).await? {
         Some(it) if it.manifest.commit.0 != commit.bytes() => {
             let text = format!(
                 "{} has released {name} {version} from another commit",
@@ -174,6 +179,69 @@ async fn earlier(
         }
         released => Ok(released.map(|it| it.mission)),
     }
+}
+
+/// The candidate with this version that has reached stable. The state keeps only the latest one, so this reads briefs.
+async fn released(
+    client: &Client,
+    name: &Name,
+    version: &Text,
+) -> Result<Option<Candidate>, Failure> {
+    let last = fetch_live(client, None).await?.last;
+    let missions = Vec::from_iter(
+        (1..=last)
+            .rev()
+            .take(SEARCHED_MISSIONS_MAX)
+            .map(MissionNumber),
+    );
+    for missions in missions.chunks(MISSIONS_PER_READ) {
+        let briefs = join_all(missions.iter().map(|it| fetch_unproven_brief(client, *it))).await;
+        client.restart_deadline();
+        for (mission, brief) in missions.iter().zip(briefs) {
+            let brief = brief?;
+            if let Some(manifest) = brief
+                .manifest()
+                .filter(|it| it.terms.name == *name && it.version == *version)
+            {
+                let (record, _) = record::fetch(client, *mission, manifest.clone()).await?;
+                if record.candidate.is_released() {
+                    return Ok(Some(record.candidate));
+                }
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Refuses to wait for an open release whose files are gone, unless the saved folder replaces them.
+async fn restore_files(
+    client: &Client,
+    mission: MissionNumber,
+    saved: Option<&Path>,
+) -> Result<(), Failure> {
+    let manifest = client.release_manifest(mission).await?;
+    let stage = Stage::fetch(client, mission, &manifest).await?;
+    if matches!(
+        stage,
+        Stage::Ended | Stage::Complete | Stage::Failed(_) | Stage::Blocked(_)
+    ) {
+        return Ok(());
+    }
+    let (store, copies) = (
+        Store::of(client, &manifest.terms.realm).await?,
+        saved.and_then(|it| folder::intact_files(it, &manifest)),
+    );
+    for file in Vec::from_iter(manifest.files()) {
+        match &copies {
+            Some(copies) => store.put(file, &copies.join(file.name.as_str())).await?,
+            None => drop(store.piece(file, file.bytes).await.map_err(|it| match it.code {
+                ExitCode::Refused => it.hint(format!(
+                    "name a saved folder with {} in --out, or end the release: redlatch mission give-up {} --reason TEXT", file.name, mission.id())),
+                _ => it,
+            })?),
+        }
+    }
+    Ok(())
 }
 
 /// The manifest of a live mission, unproven.

@@ -174,15 +174,14 @@ impl Round<'_> {
                 .learn(loaded.subjects().await?, &self.credentials);
             self.subjects_asked = Some(Monotonic::now());
             let actions = calls.host.config.actions().map_err(usage)?;
-            let manifests = match actions.values().any(|it| it.definition.release().is_some()) {
-                true => candidates(&loaded.gate).await?,
-                false => Vec::new(),
-            };
-            if is_reloaded {
-                let needed = Vec::from_iter(manifests.iter().flat_map(|it| it.file_digests()));
-                calls.host.folder.artifacts().remove_old(&needed);
+            if actions.values().any(|it| it.definition.release().is_some()) {
+                let manifests = candidates(&loaded.gate).await?;
+                if is_reloaded {
+                    let needed = Vec::from_iter(manifests.iter().flat_map(|it| it.file_digests()));
+                    calls.host.folder.artifacts().remove_old(&needed);
+                }
+                self.listener.learn_candidates(manifests);
             }
-            self.listener.learn_candidates(manifests);
         }
         open.foreign.retain(|it| !earlier.contains(it));
         match open.foreign.first() {

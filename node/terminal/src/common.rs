@@ -167,7 +167,16 @@ impl Common {
     /// Repeats `--dir` in the commands that a text suggests about missions, landings and calls, because the reader has several shells. The
     /// variable for this option needs no repetition.
     pub fn repeat_dir(&self, text: &str) -> String {
-        self.repeat_dir_in(text, &["mission", "land", "effect wait", "effect actions"])
+        self.repeat_dir_in(
+            text,
+            &[
+                "mission",
+                "land",
+                "release",
+                "effect wait",
+                "effect actions",
+            ],
+        )
     }
 
     /// Like [`Common::repeat_dir`], for these commands.

@@ -539,10 +539,15 @@ fn other_text(what: &str) -> Failure {
 /// # Errors
 /// [`Failure`] if no node answers.
 pub async fn fetch_goal(client: &Client, number: MissionNumber) -> Result<String, Failure> {
+    Ok(fetch_unproven_brief(client, number).await?.goal.to_string())
+}
+
+/// The brief of a mission, as one node shows it.
+pub(crate) async fn fetch_unproven_brief(
+    client: &Client,
+    number: MissionNumber,
+) -> Result<BriefV1, Failure> {
     let (_, leaf) = client.leaf(&IndexKey::Mission(number, 1)).await?;
     let event = Event::from_canonical(&leaf).map_err(|fault| unreadable(&fault))?;
-    match act(&of_mission(event, number, 1)?) {
-        Some(MissionActV1::New(brief)) => Ok(brief.goal.to_string()),
-        _ => Err(other_text("first event")),
-    }
+    brief_in(&of_mission(event, number, 1)?)
 }

@@ -24,6 +24,7 @@ use super::record::{self, Record, shown};
 use crate::answer::VerifiedRelease;
 use crate::client::Client;
 use crate::config::read_policy;
+use crate::environment::blocking;
 use crate::failure::{Failure, usage};
 use crate::mission::facts::brief_in;
 use crate::receipt::{Rejection, judge_bytes};
@@ -56,6 +57,11 @@ fn describes(folder: &Path, manifest: &ManifestV1) -> bool {
         json::read::<Value>(text::decode(&file::read_file(&path).ok()?).ok()?.as_bytes()).ok()
     };
     path.and_then(read) == Some(serde_json::json!(shown(manifest)))
+}
+
+/// The folder's `files`, if these are exactly the manifest's.
+pub(super) fn intact_files(folder: &Path, manifest: &ManifestV1) -> Option<PathBuf> {
+    Some(folder.join(FILES)).filter(|it| blocking(|| check_files(it, manifest)).is_ok())
 }
 
 impl Client {
@@ -106,7 +112,7 @@ impl Client {
         let files = folder.join(FILES);
         create(&files)?;
         // New receipts need no effector, which may have dropped the files by now.
-        if crate::environment::blocking(|| check_files(&files, &manifest)).is_err() {
+        if intact_files(folder, &manifest).is_none() {
             client.fetch_release_files(&manifest, &files).await?;
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use redlatch_journal::evidence::{Candidate, Missing};
 use redlatch_link::exit::ExitCode;
-use redlatch_types::records::{ActionClass, ManifestV1, RedScope, ReleaseChannel};
+use redlatch_types::records::{ActionClass, ManifestV1, MissionChange, RedScope, ReleaseChannel};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::candidates;
@@ -15,6 +15,8 @@ use crate::in_force::InForce;
 use crate::mission::facts::{fetch_events, fetch_state};
 use crate::mission::hints::{join, position};
 use crate::mission::history::last_no;
+
+const ROLLED_BACK: &str = "a stop has ordered a rollback, which persons make by the rollback plan";
 
 /// The next act in a release.
 pub(super) enum Stage {
@@ -63,6 +65,10 @@ impl Stage {
             return Ok(Stage::Blocked(failure.hint(
                 "redlatch red show names the cause; repeat the release after the reset",
             )));
+        }
+        // The order of a rollback opens a branch.
+        if state.last_branch > 0 && is_rolled_back(client, mission).await? {
+            return Ok(Stage::Failed(ROLLED_BACK.to_owned()));
         }
         let person = |what: &str, verb: &str| {
             let command =
@@ -115,6 +121,14 @@ impl Stage {
     }
 }
 
+/// An effector cannot undo a promotion. So the channel keeps its head, and the journal refuses to promote it again.
+async fn is_rolled_back(client: &Client, mission: MissionNumber) -> Result<bool, Failure> {
+    let events = fetch_events(client, mission).await?;
+    Ok(events
+        .iter()
+        .any(|it| matches!(it.change, MissionChange::ProofVoided(_))))
+}
+
 /// Whether a stop keeps the gates from running, although it does not cover the mission.
 fn is_stopped(rules: &InForce, manifest: &ManifestV1) -> bool {
     let terms = &manifest.terms;
@@ -154,7 +168,10 @@ async fn of_promotion(
 ) -> Result<Stage, Failure> {
     let report = current_report(client, intent).await?;
     let call = called(&report);
-    let reason = format!("promotion to {channel}: {}: {}", call.state, call.detail);
+    let reason = match call.is_open() || call.detail.starts_with(&call.state) {
+        true => format!("promotion to {channel}: {}", call.detail),
+        false => format!("promotion to {channel}: {}: {}", call.state, call.detail),
+    };
     let is_outdated = match call.state.as_str() {
         "voided" | "expired" => true,
         "refused" | "committed" => {

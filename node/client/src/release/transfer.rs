@@ -113,6 +113,19 @@ impl Store {
         }
     }
 
+    /// A piece of a file. It is empty at the file's end.
+    pub(super) async fn piece(
+        &self,
+        file: &ReleaseFileV1,
+        offset: u64,
+    ) -> Result<Vec<u8>, Failure> {
+        let answer = self.0.ask_for_files(move |mut it| {
+            let digest = file.digest.0.to_vec();
+            async move { it.get(v1::GetArtifactRequest { digest, offset }).await }
+        });
+        Ok(answer.await?.piece)
+    }
+
     /// Writes the content of a file. The caller discards it after an error.
     pub(crate) async fn get(
         &self,
@@ -121,11 +134,7 @@ impl Store {
     ) -> Result<(), Failure> {
         let (mut hash, mut offset) = (Sha256::new(), 0);
         while offset < file.bytes {
-            let answer = self.0.ask_for_files(move |mut it| {
-                let digest = file.digest.0.to_vec();
-                async move { it.get(v1::GetArtifactRequest { digest, offset }).await }
-            });
-            let piece = answer.await?.piece;
+            let piece = self.piece(file, offset).await?;
             if piece.is_empty() {
                 break;
             }
