@@ -6,8 +6,9 @@
 //!
 //! The client keeps nothing. An interrupted wait withdraws nothing, and the intent's digest is enough to continue it.
 
-pub(crate) mod effector;
+mod effector;
 pub mod preview;
+pub(crate) mod transfer;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -14,7 +14,6 @@ mod record;
 mod stage;
 #[cfg(test)]
 mod tests;
-mod transfer;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -28,6 +27,7 @@ use redlatch_types::records::{ManifestV1, ReleaseChannel, Text};
 use redlatch_types::{Canonical, MissionNumber, Name};
 
 use crate::answer::ReleaseReport;
+use crate::call::transfer::Store;
 use crate::client::Client;
 use crate::failure::{Failure, Unsuccessful, usage};
 use crate::git::{Git, ObjectId};
@@ -35,10 +35,9 @@ use crate::mission::facts::{fetch_brief, fetch_live, fetch_state, fetch_unproven
 use brief::Brief;
 use stage::Stage;
 
+pub use crate::call::transfer::PIECE_BYTES_MAX;
 pub use brief::gates_of;
 pub use folder::verify;
-pub use transfer::PIECE_BYTES_MAX;
-pub(crate) use transfer::Store;
 
 /// How many of the latest missions are searched for a released version, and how many are read at a time.
 const SEARCHED_MISSIONS_MAX: usize = 1_024;

@@ -5,6 +5,8 @@
 //!   results/INTENT/         output, kept.ACTION, and the name of the proposer
 //! ```
 
+pub(crate) mod artifacts;
+
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -16,7 +18,7 @@ use redlatch_types::{Digest, IntentDigest, SubjectId};
 use tempfile::TempDir;
 
 use crate::actions::to_text;
-use crate::artifacts::Artifacts;
+use artifacts::Artifacts;
 
 /// How long inputs and results stay.
 const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
@@ -27,16 +29,16 @@ const FILE_BYTES_MIN: u64 = 256 << 10;
 #[derive(Clone)]
 pub(crate) struct Folder(PathBuf);
 
-pub(crate) fn entries(folder: &Path) -> impl Iterator<Item = DirEntry> + use<> {
+fn entries(folder: &Path) -> impl Iterator<Item = DirEntry> + use<> {
     std::fs::read_dir(folder).into_iter().flatten().flatten()
 }
 
-pub(crate) fn now() -> SystemTime {
+fn now() -> SystemTime {
     UNIX_EPOCH + Duration::from_millis(world::now_unix_ms())
 }
 
 /// Whether an entry has not changed for [`KEPT`].
-pub(crate) fn is_old(entry: &DirEntry) -> bool {
+fn is_old(entry: &DirEntry) -> bool {
     entry
         .metadata()
         .and_then(|it| it.modified())
@@ -44,7 +46,7 @@ pub(crate) fn is_old(entry: &DirEntry) -> bool {
 }
 
 /// A file name for a name that may contain a slash.
-pub(crate) fn file_name(name: &str) -> String {
+fn file_name(name: &str) -> String {
     hex::encode(name)
 }
 

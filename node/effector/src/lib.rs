@@ -12,7 +12,6 @@
 #![forbid(unsafe_code)]
 
 mod actions;
-mod artifacts;
 mod definition;
 mod folder;
 mod listener;

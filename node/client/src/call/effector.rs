@@ -26,16 +26,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) type Connection = client_type!(v1::effector_client::EffectorClient);
-pub(crate) type FileConnection = client_type!(v1::artifacts_client::ArtifactsClient);
+pub(super) type FileConnection = client_type!(v1::artifacts_client::ArtifactsClient);
 
-pub(crate) struct Effector {
-    pub(crate) realm: Name,
+pub(super) struct Effector {
+    pub(super) realm: Name,
     link: Link,
 }
 
 impl Effector {
     /// The effector of a realm, not connected yet. A majority of the nodes must show its key.
-    pub(crate) async fn of(
+    pub(super) async fn of(
         client: &Client,
         rules: &InForce,
         realm: &Name,
@@ -84,7 +84,7 @@ impl Effector {
     }
 
     /// Asks about releases and their files.
-    pub(crate) async fn ask_for_files<T, F>(
+    pub(super) async fn ask_for_files<T, F>(
         &self,
         question: impl Fn(FileConnection) -> F,
     ) -> Result<T, Failure>

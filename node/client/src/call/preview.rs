@@ -7,9 +7,9 @@ use redlatch_types::{Digest, SubjectId};
 
 use super::called;
 use super::effector::Effector;
+use super::transfer::Store;
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::release::Store;
 
 /// The largest input whose text persons get.
 const INPUT_BYTES_MAX: u64 = 1 << 20;

@@ -1,5 +1,6 @@
 //! What happened to an intent: a stable word, a sentence for people, and the next step for the reader.
 
+use redlatch_gate::rules::binding::call_of;
 use redlatch_journal::summary;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
@@ -239,7 +240,7 @@ impl IntentOutcome {
             IntentOutcome::Committed(_) if intent.payload.land().is_some() => {
                 Some(format!("redlatch land … --intent {digest}"))
             }
-            IntentOutcome::Committed(_) if crate::call::call_of(intent).is_some() => {
+            IntentOutcome::Committed(_) if call_of(intent).is_some() => {
                 Some(format!("redlatch effect wait {digest}"))
             }
             IntentOutcome::Committed(_) if intent.action.is_external() => {

@@ -16,8 +16,8 @@ use redlatch_types::records::{BadRelease, GitRef, ManifestV1, ReleaseFileV1, Tex
 use serde_json::{Value, json};
 
 use super::brief::Brief;
-use super::transfer::Store;
 use crate::attest::{checkout, self_checking};
+use crate::call::transfer::Store;
 use crate::client::Client;
 use crate::clone::{self, Remote};
 use crate::environment::blocking;

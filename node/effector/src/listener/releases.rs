@@ -12,7 +12,7 @@ use redlatch_types::{Digest, SubjectId};
 use tonic::{Request, Response, Status};
 
 use super::{Answer, Listener, invalid};
-use crate::artifacts::NotStored;
+use crate::folder::artifacts::NotStored;
 
 fn digest(bytes: &[u8]) -> Result<Digest, Status> {
     bytes

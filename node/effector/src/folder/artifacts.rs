@@ -14,8 +14,8 @@ use redlatch_types::limits::RELEASE_BYTES_MAX;
 use redlatch_types::records::CallInputV1;
 use redlatch_types::{Digest, SubjectId};
 
+use super::{entries, file_name, is_old, now};
 use crate::actions::to_text;
-use crate::folder::{entries, file_name, is_old, now};
 
 /// Most bytes of one caller's files. Each file counts as at least [`FILE_BYTES_MIN`].
 const CALLER_BYTES_MAX: u64 = 2 * RELEASE_BYTES_MAX;

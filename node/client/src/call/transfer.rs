@@ -13,11 +13,10 @@ use redlatch_types::{Digest, Name, Refusal};
 use sha2::{Digest as _, Sha256};
 use tempfile::NamedTempFile;
 
-use super::build::word;
-use crate::call::effector::Effector;
+use super::effector::Effector;
 use crate::client::Client;
 use crate::environment::blocking;
-use crate::failure::Failure;
+use crate::failure::{Failure, usage};
 
 /// Most bytes of a file in one message.
 pub const PIECE_BYTES_MAX: u64 = 1 << 20;
@@ -35,6 +34,8 @@ impl Client {
         manifest: &ManifestV1,
         folder: &Path,
     ) -> Result<(), Failure> {
+        // No name of a valid manifest leaves the folder.
+        manifest.validate().map_err(|it| usage(&it.to_string()))?;
         let store = Store::of(self, &manifest.terms.realm).await?;
         for file in Vec::from_iter(manifest.files()) {
             store.save(file, folder).await?;
@@ -63,7 +64,7 @@ impl Store {
     }
 
     /// The digest of the definition that promotes a release.
-    pub(super) async fn promoter(&self, release: &Name) -> Result<Digest, Failure> {
+    pub(crate) async fn promoter(&self, release: &Name) -> Result<Digest, Failure> {
         let answer = self.0.ask_for_files(|mut it| {
             let release = release.to_string();
             async move { it.promoter(v1::PromoterRequest { release }).await }
@@ -77,7 +78,7 @@ impl Store {
     }
 
     /// Sends what the effector lacks of a file.
-    pub(super) async fn put(&self, file: &ReleaseFileV1, path: &Path) -> Result<(), Failure> {
+    pub(crate) async fn put(&self, file: &ReleaseFileV1, path: &Path) -> Result<(), Failure> {
         let mut source = File::open(path).map_err(FileError::io("read", path))?;
         let mut request = v1::PutArtifactRequest {
             digest: file.digest.0.to_vec(),
@@ -114,7 +115,7 @@ impl Store {
     }
 
     /// A piece of a file. It is empty at the file's end.
-    pub(super) async fn piece(
+    pub(crate) async fn piece(
         &self,
         file: &ReleaseFileV1,
         offset: u64,
@@ -156,7 +157,7 @@ impl Store {
 
     /// A file gets its name only once it has the manifest's digest.
     async fn save(&self, file: &ReleaseFileV1, folder: &Path) -> Result<(), Failure> {
-        let path = folder.join(word("the file", file.name.as_str())?.as_str());
+        let path = folder.join(file.name.as_str());
         let mut fetched = NamedTempFile::new_in(folder).map_err(FileError::io("write", &path))?;
         self.get(file, &mut fetched).await?;
         let kept = fetched
