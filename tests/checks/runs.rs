@@ -221,11 +221,12 @@ fn work_lands_once_although_every_party_dies_in_every_phase() {
 
 #[test]
 fn runs_learn_from_findings_and_obey_their_terms_and_a_red() {
-    let crew = Crew::start("runs-findings");
+    let mut crew = Crew::start("runs-findings");
     a_panel_plans_and_a_delegate_lands_a_part(&crew);
     each_failure_is_a_finding_until_a_founder_is_called(&crew);
     a_red_ends_the_program_and_the_work_goes_on_after_the_reset(&crew);
-    a_reviewer_shows_its_verdicts_only_after_persons_decide(crew);
+    a_reviewer_shows_its_verdicts_only_after_persons_decide(&mut crew);
+    a_runner_that_cannot_demote_measures_no_agent(&crew);
 }
 
 fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {
@@ -353,8 +354,9 @@ fn evidence(crew: &Crew, act: &str, count: usize) -> Vec<Value> {
     })
 }
 
-fn a_reviewer_shows_its_verdicts_only_after_persons_decide(mut crew: Crew) {
-    let rule = "evidence --reviewer reviewer --hide-verdicts --reversal-window 0";
+fn a_reviewer_shows_its_verdicts_only_after_persons_decide(crew: &mut Crew) {
+    crew.clone.json("operator", "admit mute --new runner");
+    let rule = "evidence --reviewer reviewer --hide-verdicts --for reviewer --reversal-window 0";
     crew.organism
         .propose_and_approve(&Vec::from_iter(rule.split(' ')));
     // This agent has no grant.
@@ -369,29 +371,50 @@ fn a_reviewer_shows_its_verdicts_only_after_persons_decide(mut crew: Crew) {
         r#"[ -e feature ]; [ ! -e one ]; told '+early line'; told '+late line'; told 'first, commits'
         echo '{"verdict": "CHANGE", "summary": "hidden words"}'"#,
     );
-    let landing = author.landing("", "0 of 1 persons approve");
-    evidence(&crew, "seal", 1);
+    let landing = author.landing("--ask", "0 of 1 persons approve");
+    evidence(crew, "seal", 1);
     let log = crew.services["reviewer"].process.output();
     crew.kill("reviewer");
-    evidence(&crew, "reveal", 0);
+    evidence(crew, "reveal", 0);
     let readable = log + &author.approve();
     assert!(!readable.contains("hidden words"), "{readable}");
     landing.assert_exit(0, &[]);
     // After a restart the reviewer shows the stored verdict, and does not ask its program again.
     crew.script("reviewer", APPROVE);
     crew.start_service("reviewer");
-    assert_eq!(evidence(&crew, "reveal", 1)[0]["detail"], "CHANGE");
+    assert_eq!(evidence(crew, "reveal", 1)[0]["detail"], "CHANGE");
 
     author.commit("three", "wrong\n");
-    let landing = author.landing("", "0 of 1 persons approve");
-    let seals = evidence(&crew, "seal", 2);
+    let landing = author.landing("--ask", "0 of 1 persons approve");
+    let seals = evidence(crew, "seal", 2);
     let intent = seals[1]["about"].as_str().expect("an intent");
     for person in ["approver", "deputy"] {
         author.json(person, &format!("decline {intent} --reason wrong --yes"));
     }
     landing.assert_exit(REFUSED, &[]);
-    assert_eq!(evidence(&crew, "reveal", 2)[1]["detail"], "APPROVE");
+    assert_eq!(evidence(crew, "reveal", 2)[1]["detail"], "APPROVE");
     let shown = author.json("operator", "autonomy reviewer");
     let counts = ["cases", "approvals", "errors"].map(|it| shown["standings"][0][it].as_str());
     assert_eq!(counts, ["2", "1", "1"].map(Some), "{shown:#}");
+}
+
+fn a_runner_that_cannot_demote_measures_no_agent(crew: &Crew) {
+    let file = crew
+        .organism
+        .organism_folder()
+        .join("clients/mute/client.toml");
+    let text = std::fs::read_to_string(&file).expect("a client");
+    std::fs::write(file, text.replace("\nsentinel =", "\n# sentinel =")).expect("writable");
+    let mute = Runner::start(&crew.organism, "mute", "mute");
+    mute.wait_for_metric("redlatch_runner_is_measuring_failed 1\n");
+    let (_, readiness) = mute.page("/readyz").expect("an answer");
+    assert!(readiness.contains("`sentinel` is not set"), "{readiness}");
+
+    let log = crew.organism.file("restore.log", "");
+    let _proposal = Process::start(
+        &mut crew.clone.command("operator", "propose grant restore"),
+        Path::new(&log),
+    );
+    mute.wait_for_metric(r#"redlatch_runner_jobs_total{end="unreported"} 1"#);
+    assert_eq!(evidence(crew, "measure", 1)[0]["by"], "runner");
 }

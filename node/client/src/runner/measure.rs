@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use redlatch_journal::evidence::{EvidenceJob, Ledger};
 use redlatch_proto::v1;
-use redlatch_types::records::{DEMOTION_SIGNAL, EvidenceActV1, EvidenceRuleV1};
+use redlatch_types::records::{CaseRole, DEMOTION_SIGNAL, EvidenceActV1, EvidenceRuleV1};
 use redlatch_types::{Digest, EventId, Refusal, SubjectId};
 
 use crate::client::Client;
@@ -68,20 +68,30 @@ impl Measurer {
         self.ledger.cases.answer(cohort, request).is_some()
     }
 
-    /// Answers each request that waits for this runner.
+    /// Answers each request that waits for this runner. No agent is measured unless the sentinel would accept a report,
+    /// so that no tier rises where it cannot fall.
     ///
     /// # Errors
-    /// [`Failure`] if the journal refuses a measurement, or if no node answers.
+    /// [`Failure`] if the journal refuses a measurement, or if the sentinel or the nodes do not answer.
     pub async fn answer_requests(&self) -> Result<(), Failure> {
         let (state, cases) = (&self.ledger.state.authority, &self.ledger.cases);
         let runner = state
             .governance
             .as_ref()
             .and_then(|it| it.enrolled(&self.runner));
+        let mut probe = Ok(());
         for job in runner.map(|it| state.evidence_jobs(it)).unwrap_or_default() {
             if let EvidenceJob::Measure(cohort, request) = job
                 && let Some(measurement) = cases.answer(&cohort, request)
             {
+                if measurement.cohort.role == CaseRole::Agent {
+                    if probe.is_ok() {
+                        probe = self.probe_sentinel().await;
+                    }
+                    if probe.is_err() {
+                        continue;
+                    }
+                }
                 let act = EvidenceActV1::Measure(Box::new(measurement.clone()));
                 match self.client.for_call().await?.record_evidence(&act).await {
                     Err(failure) if failure.refusal.is_some_and(|it| OUTDATED.contains(&it)) => {}
@@ -89,7 +99,7 @@ impl Measurer {
                 }
             }
         }
-        Ok(())
+        probe
     }
 
     /// Reports each agent that acts alone and has too many errors. Returns these agents.

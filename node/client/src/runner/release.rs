@@ -3,10 +3,12 @@
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::Path;
+use std::time::Duration;
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::summary::manifest_terms;
 use redlatch_link::file::FileError;
+use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
@@ -14,8 +16,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{MissionNumber, Name, Refusal};
 
-use super::Material;
 use super::review::{DOCUMENT_BYTES_MAX, document};
+use super::{Material, RETRY_PAUSE};
 use crate::attest::isolated::Workspace;
 use crate::attest::{Artifacts, Attest, Cache, Sandbox};
 use crate::checks::{log_end, read_log};
@@ -24,6 +26,9 @@ use crate::duty::{Remark, through_outage, unproven};
 use crate::failure::{Failure, usage};
 use crate::git::Git;
 use crate::mission::facts::MissionFacts;
+
+/// How long a failed fetch is repeated. The effector may learn of a candidate later than this service.
+const FETCH_RETRY_TIME: Duration = Duration::from_secs(30);
 
 /// A candidate that persons have confirmed, and whose terms name this service.
 pub struct ProvenRelease {
@@ -80,17 +85,22 @@ impl ProvenRelease {
     /// that is a result, while an outage is none.
     async fn fetch_files(&self, parent: &Path) -> Result<Result<Artifacts, Failure>, Failure> {
         let (folder, version) = (parent.join("artifacts"), self.manifest.version.to_string());
-        fs::create_dir(&folder).map_err(FileError::io("create", &folder))?;
-        match self
-            .client
-            .for_call()
-            .await?
-            .fetch_release_files(&self.manifest, &folder)
-            .await
-        {
-            Ok(()) => Ok(Ok(Artifacts { folder, version })),
-            Err(failure) if failure.refusal == Some(Refusal::CandidateMismatch) => Ok(Err(failure)),
-            Err(failure) => Err(failure),
+        let begun = Monotonic::now();
+        loop {
+            fs::create_dir(&folder).map_err(FileError::io("create", &folder))?;
+            match self
+                .client
+                .fetch_release_files(&self.manifest, &folder)
+                .await
+            {
+                Ok(()) => return Ok(Ok(Artifacts { folder, version })),
+                Err(failure) if failure.refusal == Some(Refusal::CandidateMismatch) => {
+                    return Ok(Err(failure));
+                }
+                Err(failure) if begun.elapsed() >= FETCH_RETRY_TIME => return Err(failure),
+                Err(_) => fs::remove_dir_all(&folder).map_err(FileError::io("remove", &folder))?,
+            }
+            world::sleep(RETRY_PAUSE).await;
         }
     }
 
