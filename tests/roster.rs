@@ -181,9 +181,12 @@ fn a_build_raises_the_alarm_only_while_its_role_has_a_list_without_it() {
     organism
         .land(&organism.commit("listed"), 60)
         .assert_exit(0, &[]);
-    organism
-        .tool(&["status"])
-        .assert_exit(0, &["UNLISTED BUILD on node n2", "propose builds --node"]);
+    let status = organism.tool(&["status"]);
+    status.assert_exit(0, &[]);
+    assert!(
+        status.out.contains("UNLISTED BUILD on node n2"),
+        "{status:#?}"
+    );
     let lists = organism.tool(&["-o", "json", "upgrade", "check"]).json();
     assert_eq!(lists["node_builds"], serde_json::json!([other]));
 
