@@ -62,6 +62,7 @@ fn about(event: &Event) -> String {
             format!(" of grounds {}", grounds.join(" "))
         }
         Event::Mission(it) => format!(" {} {} {}", it.mission.id(), it.head, it.change.word()),
+        Event::Evidence(act, by) => format!(" {} by {}", act.word(), by.subject_id),
         _ => String::new(),
     }
 }

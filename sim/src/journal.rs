@@ -19,6 +19,7 @@ use redlatch_types::{
     LatchNumber, MarkerNumber, NodeId, PublicKey, SubjectId, TickNumber, TransactionId, VerifierId,
 };
 
+use crate::evidence::Evidence;
 use crate::persons::Persons;
 
 /// What a key was enrolled for.
@@ -177,6 +178,7 @@ pub struct Journal {
     pub resets: BTreeMap<IntentDigest, BTreeSet<GroundNumber>>,
     /// Persons and their answers.
     pub persons: Persons,
+    pub(crate) evidence: Evidence,
     /// Events of missions.
     pub missions: BTreeMap<u64, MissionEventV1>,
     /// Numbers that the journal has issued.
@@ -205,6 +207,7 @@ impl Journal {
     /// Records the first leaf that was written at a position.
     pub fn take(&mut self, position: u64, event: &Event) {
         self.persons.take(position, event);
+        self.evidence.take(position, event);
         self.take_members(position, event);
         self.take_checks(position, event);
         let intent_step = IntentStep::of(event, &self.transactions);

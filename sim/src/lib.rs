@@ -22,7 +22,7 @@
 
 #![forbid(unsafe_code)]
 
-mod effector;
+mod evidence;
 pub mod facts;
 pub mod faults;
 pub mod forged_commands;
@@ -47,6 +47,8 @@ pub mod trace;
 
 #[cfg(madsim)]
 pub mod disk;
+#[cfg(madsim)]
+mod effector;
 #[cfg(madsim)]
 mod forge;
 #[cfg(madsim)]

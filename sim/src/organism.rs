@@ -80,7 +80,7 @@ pub fn agent_number(name: &str) -> Option<u64> {
     (1..=AGENTS).find(|agent| agent_name(*agent) == name)
 }
 
-fn parse_name<T: std::str::FromStr>(text: &str) -> T {
+pub(crate) fn parse_name<T: std::str::FromStr>(text: &str) -> T {
     text.parse().ok().expect("constant names are valid")
 }
 

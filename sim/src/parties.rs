@@ -19,16 +19,18 @@ use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
 use redlatch_actuator::{ActuatorParts, ActuatorProcess};
-use redlatch_link::{Role, exit, world};
+use redlatch_link::transport::Dialer;
+use redlatch_link::{PeerIdentity, Role, client_type, exit, world};
 use redlatch_node::PartyAddresses;
+use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_sentinel::rules::{RulesConfig, rules};
-use redlatch_sentinel::signals::signals;
+use redlatch_sentinel::signals::{SignalConfig, signals};
 use redlatch_sentinel::{SentinelParts, SentinelProcess};
 use redlatch_service::diagnostics::{Readiness, Registry, State};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::store::{SimDisk, SyncFailure};
 use redlatch_types::pins::ReportedPins;
-use redlatch_types::records::PinnedParty;
+use redlatch_types::records::{DEMOTION_SIGNAL, PinnedParty};
 use redlatch_types::{Digest, Name};
 use redlatch_verifier::evaluate::{Case, Evaluator, Panel, Report};
 use redlatch_verifier::{StretchCost, VerifierParts, VerifierProcess};
@@ -51,10 +53,11 @@ pub(crate) const HOLD_LINE: &str = "10.0.3.2:7701";
 /// The address of the gate's host. No process calls it.
 const GATE_ADDRESS: &str = "10.0.4.1:22";
 /// Resources on which the sentinel allows actions.
-const ALLOWED: [&str; 10] = [
+const ALLOWED: [&str; 11] = [
     "repo:refs/heads/",
     "repo:calls/",
     "repo:channels/",
+    "repo:releases/",
     "organism:constitution",
     "organism:grants",
     "organism:grounds",
@@ -137,6 +140,21 @@ pub(crate) fn nodes(organism: &Organism) -> BTreeMap<String, String> {
         .nodes()
         .map(|node| (node_name(node), clients_address(node)))
         .collect()
+}
+
+/// This subject's connection to the sentinel.
+pub(crate) fn sentinel_client(
+    stage: &Stage,
+    role: Role,
+    name: &str,
+) -> client_type!(SentinelClient) {
+    let organism = &stage.organism;
+    let peer =
+        PeerIdentity::new(organism.id(), Role::Sentinel, SENTINEL).expect("the name is valid");
+    let connection = Dialer::new(credentials(organism, role, name))
+        .channel(SENTINEL_ADDRESS, &peer)
+        .expect("simulated addresses are valid");
+    SentinelClient::with_interceptor(connection.channel(), connection.interceptor())
 }
 
 impl Parties {
@@ -462,6 +480,10 @@ impl PartyHost {
             allowed: ALLOWED.map(str::to_owned).to_vec(),
             ..RulesConfig::default()
         };
+        let demotion = SignalConfig {
+            name: DEMOTION_SIGNAL.to_owned(),
+            ..SignalConfig::default()
+        };
         let parts = SentinelParts {
             store: self.disk.open().map_err(describe_error)?,
             genesis: organism.sealed.clone(),
@@ -470,7 +492,7 @@ impl PartyHost {
             runs_as: runs_as(&organism.genesis.roster.sentinel),
             rules: rules(&config).map_err(describe_error)?,
             policies: None,
-            signals: signals(&[]).map_err(describe_error)?,
+            signals: signals(&[demotion]).map_err(describe_error)?,
             verdict_ttl_ms: config.verdict_ttl_ms,
             credentials: credentials(organism, Role::Sentinel, SENTINEL),
             address: socket(SENTINEL_ADDRESS),

@@ -240,6 +240,18 @@ planted! {
         "runs" => "work_is_reviewed";
     Journal(Journal::LandsUnreviewed) "lands-unreviewed": "a worker proposes its commit before the review",
         "runs" => "work_is_reviewed";
+    Journal(Journal::PromotedUnmeasured) "promoted-unmeasured": "a grant rises without a measurement",
+        "evidence" => "promotions_are_measured";
+    Journal(Journal::CommitCountsTwice) "commit-counts-twice": "each landing of one commit is a case",
+        "evidence" => "promotions_are_measured";
+    Journal(Journal::OneRunnerSuffices) "one-runner-suffices": "a measurement counts without a second runner",
+        "evidence" => "promotions_are_measured";
+    Journal(Journal::OtherBytesTested) "other-bytes-tested": "a gate of a release passes on other files than those of the manifest",
+        "evidence" => "releases_are_tested";
+    Journal(Journal::OtherBytesPromoted) "other-bytes-promoted": "a promotion names another digest than that of the tested manifest",
+        "evidence" => "releases_are_tested";
+    Journal(Journal::SilenceApproves) "silence-approves": "a release is promoted without a review",
+        "evidence" => "releases_are_tested";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

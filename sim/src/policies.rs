@@ -43,31 +43,36 @@ impl Organism {
         candidate: Digest,
         change: impl FnOnce(&mut GateReceiptV1),
     ) -> Envelope {
-        let mut receipt = GateReceiptV1 {
-            gate_id: name(GATE),
-            spec_version: Text::lossy("1"),
-            harness_fixture_digest: Digest::of(b"harness"),
-            environment_digest: Digest::of(b"environment"),
-            command: Text::lossy("make test"),
-            verdict_and_findings: GateFindingsV1 {
-                verdict: GateVerdict::Passed,
-                exit_code_optional: Some(0),
-                started_at_clock: 1,
-                ended_at_clock: 2,
-                log_digest: Digest::of(b"log"),
-                log_bytes: 3,
-                findings: Vec::new(),
-            },
-            provider_key_version: 1,
-            receipt_id: Digest::of_parts(&[b"receipt", &candidate.0]),
-            release_candidate_digest: candidate,
-            artifact_digests: Vec::new(),
-            generated_at_clock: 3,
-            evidence_refs: Vec::new(),
-            check_optional: None,
-        };
+        let mut receipt = passed_receipt(candidate);
         change(&mut receipt);
         Envelope::seal(self.scope(), &self.party_key(RUNNER), &receipt)
+    }
+}
+
+/// An unsigned receipt that a candidate has passed `make test`.
+pub(crate) fn passed_receipt(candidate: Digest) -> GateReceiptV1 {
+    GateReceiptV1 {
+        gate_id: name(GATE),
+        spec_version: Text::lossy("1"),
+        harness_fixture_digest: Digest::of(b"harness"),
+        environment_digest: Digest::of(b"environment"),
+        command: Text::lossy("make test"),
+        verdict_and_findings: GateFindingsV1 {
+            verdict: GateVerdict::Passed,
+            exit_code_optional: Some(0),
+            started_at_clock: 1,
+            ended_at_clock: 2,
+            log_digest: Digest::of(b"log"),
+            log_bytes: 3,
+            findings: Vec::new(),
+        },
+        provider_key_version: 1,
+        receipt_id: Digest::of_parts(&[b"receipt", &candidate.0]),
+        release_candidate_digest: candidate,
+        artifact_digests: Vec::new(),
+        generated_at_clock: 3,
+        evidence_refs: Vec::new(),
+        check_optional: None,
     }
 }
 

@@ -91,7 +91,10 @@ fn promote(
     }
 }
 
-fn find_grant<'a>(governance: &'a Governance, subject: &str) -> Option<&'a AutonomyGrantV1> {
+pub(crate) fn find_grant<'a>(
+    governance: &'a Governance,
+    subject: &str,
+) -> Option<&'a AutonomyGrantV1> {
     let mut grants = governance.grants.values().map(|it| &it.grant);
     grants.find(|it| it.subject_id.as_str() == subject)
 }
@@ -101,6 +104,6 @@ fn next_tier(tier: Tier) -> Tier {
     next_tier.copied().unwrap_or(tier)
 }
 
-fn change_grant(change: GrantPayload) -> NextStep {
+pub(crate) fn change_grant(change: GrantPayload) -> NextStep {
     NextStep::Change(ActionPayload::GrantChange(Box::new(change)))
 }

@@ -39,11 +39,13 @@ mod outcomes_are_true;
 mod permission_reads_never_stale;
 mod permissions_are_used_once;
 mod persons_decide;
+mod promotions_are_measured;
 mod receipts_never_contradict;
 mod red_never_lost;
 mod red_reaches_terminal;
 mod reds_outlive_the_journal;
 mod refused_never_happens;
+mod releases_are_tested;
 mod revoked_stays_revoked;
 mod runs_happen_once;
 mod sheet_opened_once;
@@ -71,7 +73,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 48] = [
+pub const ALL: [Invariant; 50] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -118,6 +120,8 @@ pub const ALL: [Invariant; 48] = [
     admissions_are_decided::INVARIANT,
     landings_are_checked::INVARIANT,
     work_is_reviewed::INVARIANT,
+    promotions_are_measured::INVARIANT,
+    releases_are_tested::INVARIANT,
     old_nodes_are_refused::INVARIANT,
     history_never_forks::INVARIANT,
 ];
@@ -152,6 +156,8 @@ pub const WATCHED: [(&str, &[&str]); 7] = [
             "landings_are_checked",
             "runs_happen_once",
             "work_is_reviewed",
+            "promotions_are_measured",
+            "releases_are_tested",
         ],
     ),
     (

@@ -48,6 +48,7 @@
 //! | `mission_across_leaders` | the leader is killed after each event of a mission |
 //! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
 //! | `runs` | worker, runner, reviewer and leader are killed in each phase of a run; a RED comes, and a block changes |
+//! | `evidence` | an agent earns A3 and loses it by the sentinel's signal, and a release reaches stable, while leaders are killed |
 //! | `nodes_lost` | all nodes are lost, or all but one: the organism comes back from a backup |
 //! | `random` | random faults of nodes, and stops that people reset |
 //!
@@ -59,6 +60,7 @@ mod calls;
 mod checks;
 mod decision_lifetime;
 mod disks;
+mod evidence;
 mod forgers;
 mod gates;
 mod hostile_coordinator;
@@ -82,8 +84,8 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, CHECK_LEVEL, FORGE_LEVEL, MISSION_LEVEL,
-    PROOF_LEVEL, RUN_LEVEL,
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL,
+    MISSION_LEVEL, PROOF_LEVEL, RUN_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -126,6 +128,8 @@ const NODE_IS_REPLACED: &str = "node_is_replaced";
 const CHECKS: &str = "checks";
 /// The scenario with workers and a block.
 const RUNS: &str = "runs";
+/// The scenario with an evidence rule.
+const EVIDENCE: &str = "evidence";
 /// The scenario with effectors.
 const CALLS: &str = "calls";
 /// The scenario with a forge.
@@ -153,6 +157,7 @@ impl Scenario {
             NODE_IS_REPLACED => ADMISSION_LEVEL,
             CHECKS => CHECK_LEVEL,
             RUNS => RUN_LEVEL,
+            EVIDENCE => EVIDENCE_LEVEL,
             LATE_PUSHES => FORGE_LEVEL,
             CALLS => CALL_LEVEL,
             _ => PROOF_LEVEL - 1,
@@ -161,7 +166,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 48] = [
+pub const ALL: [Scenario; 49] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -391,6 +396,11 @@ pub const ALL: [Scenario; 48] = [
         name: RUNS,
         nodes: 3,
         run: |world, _| Box::pin(runs::runs(world)),
+    },
+    Scenario {
+        name: EVIDENCE,
+        nodes: 3,
+        run: |world, _| Box::pin(evidence::evidence(world)),
     },
     Scenario {
         name: "nodes_lost",

@@ -4,11 +4,9 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::transport::Dialer;
+use redlatch_link::Role;
 use redlatch_link::world::{sleep, timeout};
-use redlatch_link::{PeerIdentity, Role, client_type};
 use redlatch_proto::v1;
-use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_types::records::{Mode, RedScope};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, SubjectId};
 
@@ -19,9 +17,9 @@ use crate::history::{Fact, RaisedSeen, Step};
 use crate::liveness::settle;
 use crate::oracle::RedSent;
 use crate::organism::{ACTUATOR, OFFICER, SENTINEL, VERIFIERS, agent_name};
-use crate::parties::{Parties, SENTINEL_ADDRESS};
+use crate::parties::{Parties, sentinel_client};
 use crate::party_faults::{Party, all_parties};
-use crate::process::{Stage, credentials};
+use crate::process::Stage;
 use crate::trace::Who;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
@@ -44,7 +42,6 @@ const AGENT_STOPPED_WITHOUT_ACTUATOR: u64 = 3;
 
 /// Whether a fact has some property.
 type FactTest = fn(&Fact) -> bool;
-type Sentinel = client_type!(SentinelClient);
 /// Returns a value once the sentinel has accepted an order.
 pub(super) type RedAccepted = Box<dyn Fn() -> Option<()>>;
 
@@ -251,7 +248,7 @@ fn rollback_plan(world: &World, scope: &RedScope) -> Option<Digest> {
 
 /// Repeats the same order until the sentinel answers. The sentinel answers each repeat with the same RED.
 async fn order_until_raised(stage: &Stage, order: Envelope) -> Digest {
-    let mut sentinel_client = sentinel_client(stage);
+    let mut sentinel_client = sentinel_client(stage, Role::Operator, OFFICER);
     loop {
         let order = order.to_canonical();
         let request = sentinel_client.raise(v1::RaiseRequest { order });
@@ -263,16 +260,6 @@ async fn order_until_raised(stage: &Stage, order: Envelope) -> Digest {
             None => sleep(Duration::from_millis(200)).await,
         }
     }
-}
-
-fn sentinel_client(stage: &Stage) -> Sentinel {
-    let organism = &stage.organism;
-    let peer =
-        PeerIdentity::new(organism.id(), Role::Sentinel, SENTINEL).expect("the name is valid");
-    let connection = Dialer::new(credentials(organism, Role::Operator, OFFICER))
-        .channel(SENTINEL_ADDRESS, &peer)
-        .expect("simulated addresses are valid");
-    SentinelClient::with_interceptor(connection.channel(), connection.interceptor())
 }
 
 /// Waits until this many stops are latched, complete and acknowledged by the sentinel.

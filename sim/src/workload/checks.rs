@@ -281,7 +281,19 @@ impl Workload {
         command: impl Fn(u64, EventId) -> RawCommand,
         rng: &mut Rng,
     ) -> Result<Accepted, Refusal> {
-        let nodes = self.nodes(Role::Client, &agent_name(agent), None);
+        self.submit_by(Role::Client, &agent_name(agent), command, rng)
+            .await
+    }
+
+    /// Like [`Workload::submit_as`], for any subject.
+    pub(super) async fn submit_by(
+        &self,
+        role: Role,
+        name: &str,
+        command: impl Fn(u64, EventId) -> RawCommand,
+        rng: &mut Rng,
+    ) -> Result<Accepted, Refusal> {
+        let nodes = self.nodes(role, name, None);
         let command = loop {
             match self.ask_status(&nodes, None, None, rng.digest()).await {
                 Some((now, _)) => break command(now, EventId(rng.digest())).to_canonical(),

@@ -12,8 +12,10 @@
 
 mod actuator;
 mod agent;
+mod attesters;
 mod checks;
 mod coordinator;
+pub(crate) mod evidence;
 mod missions;
 mod people;
 mod persons;

@@ -166,6 +166,17 @@ impl Workload {
         Some(raft)
     }
 
+    /// Waits until `find` finds something in a state that is no older than this call.
+    pub(super) async fn wait_for<T>(&self, mut find: impl FnMut(&Authority) -> Option<T>) -> T {
+        loop {
+            let leader = self.confirmed_leader().await;
+            if let Some(found) = leader.and_then(|raft| raft.read(|it| find(&it.authority))) {
+                return found;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
     /// Makes one proposal and everything that it needs. `None` if a step was refused.
     async fn try_change(&self, payload: ActionPayload, rng: &mut Rng) -> Option<()> {
         let intent = self.propose_change(payload, rng).await?;
@@ -285,9 +296,10 @@ impl Workload {
         marker: MarkerNumber,
     ) -> Option<()> {
         let organism = &self.stage.organism;
-        let payload =
-            self.read_state(|state| Some(state.intents.get(&intent)?.intent.payload.clone()))?;
-        if payload.call().is_some() {
+        let frozen = self.read_state(|state| Some(state.intents.get(&intent)?.intent.clone()))?;
+        let payload = &frozen.payload;
+        // Effectors carry these out.
+        if payload.call().is_some() || frozen.promoted_manifest().is_some() {
             return Some(());
         }
         if payload.land().is_some() && self.stage.parties.get().is_some() {

@@ -237,7 +237,13 @@ impl Workload {
     }
 
     /// `None` if the journal refuses the act.
-    async fn act(&self, agent: u64, head: u64, act: MissionActV1, rng: &mut Rng) -> Option<()> {
+    pub(super) async fn act(
+        &self,
+        agent: u64,
+        head: u64,
+        act: MissionActV1,
+        rng: &mut Rng,
+    ) -> Option<()> {
         let (organism, name) = (&self.stage.organism, agent_name(agent));
         let payload = MissionCommandV1 {
             mission: MISSION,
@@ -292,20 +298,23 @@ fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Optio
     })
 }
 
-fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunActV1> {
-    let answer = ReviewV1 {
+pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewV1 {
+    ReviewV1 {
         verdict,
         summary: LongText::lossy("simulated"),
         findings: Vec::new(),
-    };
+    }
+}
+
+fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunActV1> {
     Some(RunActV1::Review(
         run.commit.clone()?,
         run.packet.as_ref()?.digest(),
-        answer,
+        review_with(verdict),
     ))
 }
 
-fn branch() -> GitRef {
+pub(super) fn branch() -> GitRef {
     GitRef {
         repository: check().repository,
         reference: Text::lossy(&format!("{CHECKED}work")),

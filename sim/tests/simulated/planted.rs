@@ -155,6 +155,12 @@ planted! {
     run_ignores_red;
     anybody_reviews;
     lands_unreviewed;
+    promoted_unmeasured;
+    commit_counts_twice;
+    one_runner_suffices;
+    other_bytes_tested;
+    other_bytes_promoted;
+    silence_approves;
     standing_forgotten;
     any_history_joins;
 }

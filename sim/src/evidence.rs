@@ -1,0 +1,75 @@
+//! What the leaves say from the evidence rule on. A simulated world sets at most one rule.
+
+use std::collections::BTreeMap;
+
+use redlatch_types::event::Event;
+use redlatch_types::records::{
+    EvidenceActV1, EvidenceRuleV1, OutcomeKind, SovereignActionIntentV1,
+};
+use redlatch_types::{IntentDigest, SubjectId};
+
+use crate::journal::Journal;
+
+/// The rule, and what has happened under it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Evidence {
+    pub(crate) rule: Option<Box<EvidenceRuleV1>>,
+    /// By position: each act with its signer.
+    pub(crate) acts: BTreeMap<u64, (SubjectId, EvidenceActV1)>,
+    /// By position: the subject that has lost a tier, other than by a reset.
+    pub(crate) demotions: BTreeMap<u64, SubjectId>,
+    intents: BTreeMap<IntentDigest, SovereignActionIntentV1>,
+}
+
+impl Evidence {
+    pub(crate) fn take(&mut self, position: u64, event: &Event) {
+        match event {
+            Event::ConstitutionAmended(it) => self.rule.clone_from(&it.evidence_optional),
+            _ if self.rule.is_none() => {}
+            Event::Frozen(digest, _, intent, _) => {
+                self.intents.insert(*digest, (**intent).clone());
+            }
+            Event::Evidence(act, by) => {
+                self.acts
+                    .insert(position, (by.subject_id.clone(), (**act).clone()));
+            }
+            Event::GrantDemoted(_, it) if it.restorable_tier_optional.is_none() => {
+                self.demotions.insert(position, it.subject_id.clone());
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Journal {
+    /// Checks each freeze and each positive step under the rule. `check` gets the position, and says what is missing.
+    pub(crate) fn check_steps_under_rule(
+        &self,
+        check: impl Fn(&Journal, &EvidenceRuleV1, u64, &SovereignActionIntentV1) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let Some(rule) = &self.evidence.rule else {
+            return Ok(());
+        };
+        for (position, step) in &self.intent_steps {
+            if let Some(intent) = step.intent.and_then(|it| self.evidence.intents.get(&it))
+                && (step.is_positive() || self.asked.contains_key(position))
+            {
+                check(self, rule, *position, intent)
+                    .map_err(|it| format!("a promotion is {} at {position} {it}", step.step))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The intents under the rule whose effects are reported as done between two positions.
+    pub(crate) fn done_between(
+        &self,
+        first: u64,
+        end: u64,
+    ) -> impl Iterator<Item = &SovereignActionIntentV1> {
+        self.reported
+            .range(first..end)
+            .filter(|(_, it)| it.outcome == OutcomeKind::Done && !it.is_rollback)
+            .filter_map(|(_, it)| self.evidence.intents.get(&it.intent))
+    }
+}

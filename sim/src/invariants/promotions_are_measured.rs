@@ -1,0 +1,73 @@
+//! `promotions_are_measured`: under an evidence rule, a grant rises above A1 only with its own cases.
+//!
+//! The check counts the cases itself, and calls none of the journal's code. In the simulated world an agent has one grant
+//! for all its landings, and too few cases to make up for an error.
+
+use std::collections::BTreeSet;
+
+use redlatch_types::records::*;
+
+use super::Invariant;
+use crate::journal::Journal;
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "promotions_are_measured",
+    statement: "a grant rises only after two runners have measured enough different commits that persons decided, since the last error or demotion",
+    reason: "M1-I11",
+    check: |history| history.journal.check_steps_under_rule(check),
+};
+
+fn check(
+    journal: &Journal,
+    rule: &EvidenceRuleV1,
+    position: u64,
+    intent: &SovereignActionIntentV1,
+) -> Result<(), String> {
+    let ActionPayload::GrantChange(change) = &intent.payload else {
+        return Ok(());
+    };
+    let agent = match &**change {
+        GrantPayload::Promote(it) if it.grant.max_tier > Tier::A1 => &it.grant.subject_id,
+        _ => return Ok(()),
+    };
+    let demotion = journal
+        .evidence
+        .demotions
+        .range(..position)
+        .rfind(|(_, it)| *it == agent);
+    let mut first = demotion.map_or(0, |(at, _)| *at);
+    let (mut reports, mut agreed) = (Vec::new(), None);
+    for (at, (signer, act)) in journal.evidence.acts.range(first..position) {
+        match act {
+            EvidenceActV1::MarkWrong(_, it, _) if it == agent => (first, agreed) = (*at, None),
+            EvidenceActV1::Measure(it)
+                if it.cohort.subject_id == *agent && rule.runners.contains(signer) =>
+            {
+                reports.push((signer, it));
+                if reports
+                    .iter()
+                    .any(|(by, other)| *by != signer && *other == it)
+                {
+                    agreed = Some(it);
+                }
+            }
+            _ => {}
+        }
+    }
+    let measurement = agreed
+        .filter(|it| journal.time_at(position) < it.expires_at)
+        .ok_or("without a measurement on which two runners agree")?;
+    let commits = journal
+        .done_between(first, measurement.end.size.max(first))
+        .filter(|it| {
+            it.caller_subject_id == *agent
+                && it.required_authority_variant == AuthorityVariant::Human
+        })
+        .filter_map(|it| Some(&it.payload.land()?.new.0));
+    match BTreeSet::from_iter(commits).len() as u64 {
+        cases if cases < rule.agent_spec.cases_min => Err(format!(
+            "after two runners have measured only {cases} cases"
+        )),
+        _ => Ok(()),
+    }
+}

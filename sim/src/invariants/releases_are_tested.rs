@@ -1,0 +1,73 @@
+//! `releases_are_tested`: under an evidence rule, a channel gets only a manifest that was tested and reviewed.
+//!
+//! The check takes the manifest from its mission and the results from the leaves. It calls none of the journal's code.
+
+use redlatch_types::records::*;
+
+use super::Invariant;
+use crate::journal::Journal;
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "releases_are_tested",
+    statement: "a promotion names a manifest whose files have passed every gate and that a reviewer has approved, and stable follows canary",
+    reason: "M1-I10",
+    check: |history| history.journal.check_steps_under_rule(check),
+};
+
+fn check(
+    journal: &Journal,
+    rule: &EvidenceRuleV1,
+    position: u64,
+    intent: &SovereignActionIntentV1,
+) -> Result<(), String> {
+    let ActionPayload::ReleasePromote(swap) = &intent.payload else {
+        return Ok(());
+    };
+    let mut drafted = journal.missions.values().filter_map(|it| match &it.change {
+        MissionChange::Drafted(scope) => scope.steps.first()?.terms.release_optional.as_deref(),
+        _ => None,
+    });
+    let manifest = drafted
+        .find(|it| swap.new.0 == it.digest().0 && rule.releases.contains(&it.terms))
+        .ok_or("for a digest that is no candidate's")?;
+    let (terms, digest) = (&manifest.terms, manifest.digest());
+    let (mut passed, mut approvals) = (Vec::new(), Vec::new());
+    for (_, (signer, act)) in journal.evidence.acts.range(..position) {
+        match act {
+            EvidenceActV1::Gate(_, it)
+                if it.release_candidate_digest == digest && terms.runners.contains(signer) =>
+            {
+                let has_passed = it.verdict_and_findings.verdict == GateVerdict::Passed
+                    && manifest
+                        .files()
+                        .all(|file| it.artifact_digests.contains(&file.digest));
+                passed.extend(has_passed.then_some(&it.gate_id));
+            }
+            EvidenceActV1::Review(_, named, it)
+                if *named == digest && terms.reviewers.contains(signer) =>
+            {
+                approvals.push(it.verdict == ReviewVerdict::Approve);
+            }
+            _ => {}
+        }
+    }
+    if let Some(gate) = terms
+        .gates
+        .iter()
+        .find(|it| it.command_optional.is_some() && !passed.contains(&&it.name))
+    {
+        return Err(format!(
+            "although its files have not passed the gate {}",
+            gate.name
+        ));
+    }
+    if approvals.is_empty() || approvals.contains(&false) {
+        return Err("without the reviewers' approval".to_owned());
+    }
+    let canary = terms.resource(ReleaseChannel::Canary);
+    let is_canary = |it: &SovereignActionIntentV1| matches!(&it.payload, ActionPayload::ReleasePromote(it) if it.resource == canary && it.new == swap.new);
+    match is_canary(intent) || journal.done_between(0, position).any(is_canary) {
+        true => Ok(()),
+        false => Err("before the candidate is in canary".to_owned()),
+    }
+}

@@ -1,0 +1,71 @@
+//! An agent earns a tier and loses it, and a release reaches stable. Meanwhile one leader after another is killed.
+
+use std::time::Duration;
+
+use super::organism::{final_counts, run_outside, wait_for_complete_stops};
+use super::parties::begin;
+use super::{another_leader, first_leader};
+use crate::faults::Fault;
+use crate::liveness::settle;
+use crate::organism::GATE;
+use crate::workload::Counts;
+use crate::workload::evidence::{Story, Surprise};
+use crate::world::{Failure, World};
+
+/// Most leaders that one part of the story may take.
+const LEADERS_MAX: u64 = 60;
+/// The longest time for which a node leads, in milliseconds.
+const TERM_MS_MAX: u64 = 2_000;
+
+pub(super) async fn evidence(world: &mut World) -> Result<Counts, Failure> {
+    let (parties, load) = begin(world).await?;
+    across_leaders(
+        world,
+        "the agent earns A3",
+        Story::new(&load, "earn").earn(),
+    )
+    .await?;
+    across_leaders(
+        world,
+        "the agent loses A3",
+        Story::new(&load, "lose").lose(),
+    )
+    .await?;
+    parties.kill(GATE);
+    world.stage.history().gate.has_effectors = true;
+    parties.start(GATE);
+    across_leaders(
+        world,
+        "the release is in stable",
+        Story::new(&load, "release").release(),
+    )
+    .await?;
+    settle(world, &load, &[]).await?;
+    // Two runners have reported the same error, again and again.
+    wait_for_complete_stops(world, 1).await?;
+    final_counts(&parties, &load)
+}
+
+async fn across_leaders(
+    world: &mut World,
+    what: &str,
+    part: impl Future<Output = Result<(), Surprise>> + Send + 'static,
+) -> Result<(), Failure> {
+    let (ended, mut rng) = (run_outside(world, part), world.seed.rng(what));
+    for _ in 0..LEADERS_MAX {
+        let term = Duration::from_millis(rng.between(200, TERM_MS_MAX));
+        match world.until(what, term, |_| ended()).await {
+            Err(Failure::Stuck { .. }) => {}
+            other => {
+                return other?.map_err(|it| Failure::Unexpected(format!("before {what}: {it}")));
+            }
+        }
+        let leader = first_leader(world).await?;
+        world.apply_fault(Fault::Kill(leader));
+        another_leader(world, leader).await?;
+        world.start(leader);
+    }
+    Err(Failure::Unexpected(format!(
+        "{LEADERS_MAX} leaders have died before {what}"
+    )))
+}
