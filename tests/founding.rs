@@ -303,7 +303,7 @@ impl Story {
         for name in RUNNERS {
             self.start_host("runner", name);
         }
-        self.decide(page, "redlatch propose evidence");
+        self.decide(page, "redlatch propose evidence --runner r1 --runner r2");
         let missing = &self.ask("autonomy robin")["standings"][0]["missing"];
         assert_eq!(*missing, json!(["60 more cases without an error"]));
         let at_once = "--reversal-window 0 --canary-wait 0 --mode-delay 0";

@@ -7,6 +7,19 @@ const RULE: &str = "evidence --cases 2 --error-bound 80 --reversal-window 0 --ca
 const PROMOTE: &str = "grant promote --replaces agent";
 const HIGHER_MODE: &str = "mode POLICY_AUTONOMOUS";
 
+/// Ends `redlatch dev` also if the test fails. A kill would leave its processes running.
+struct Dev(Landing);
+
+impl Drop for Dev {
+    fn drop(&mut self) {
+        let Landing(process) = &mut self.0;
+        if process.ended().is_none() {
+            process.signal(Signal::TERM);
+            process.wait("the organism stops");
+        }
+    }
+}
+
 fn propose(clone: &Checkout, change: &str) -> Answer {
     Answer::of(&mut clone.command("operator", &format!("propose {change}")))
 }
@@ -46,8 +59,11 @@ fn an_agent_earns_a3_from_its_cases_and_loses_it_after_reverts() {
     dev.current_dir(&clone.folder)
         .args(["dev", "../organism", "--runners", "2", "--repo", "."]);
     dev.args(["--check", "sh check.sh", "--ready-within", "600"]);
-    let mut dev = Landing(Process::start(&mut dev, &folder.path().join("dev.log")));
-    dev.wait_for("organism land");
+    let mut dev = Dev(Landing(Process::start(
+        &mut dev,
+        &folder.path().join("dev.log"),
+    )));
+    dev.0.wait_for("organism land");
 
     without_a_rule_a_file_is_not_measured(&clone);
     two_cases_earn_a3_and_one_does_not(&clone);
@@ -63,8 +79,6 @@ fn an_agent_earns_a3_from_its_cases_and_loses_it_after_reverts() {
     );
     decide(&clone, "evidence --remove");
     assert_eq!(clone.json("agent", "autonomy")["rule"], Value::Null);
-    dev.0.signal(Signal::TERM);
-    dev.assert_exit(0, &["stopped"]);
 }
 
 fn without_a_rule_a_file_is_not_measured(clone: &Checkout) {

@@ -248,8 +248,14 @@ impl Page<'_> {
     /// Waits until an element has a text that contains `part`.
     #[track_caller]
     pub fn wait_for_text(&self, selector: &str, part: &str) {
+        let mut last = String::new();
         eventually(&format!("{selector} says {part:?}"), TIMEOUT, || {
-            self.text(selector).contains(part).then_some(())
+            let text = self.text(selector);
+            if !text.contains(part) && text != last {
+                eprintln!("{selector} still says: {text:.300}");
+            }
+            last = text;
+            last.contains(part).then_some(())
         });
     }
 
