@@ -58,7 +58,14 @@ fn before_command(shared: &mut Shared, node: u64, role: Role, command: &[u8]) {
     assert_eq!(role, sender, "the sender of {kind}");
     shared.count_request(kind, node);
     if matches!(command, RawCommand::ProveStopPath(..)) {
-        // A leader adds a tick before the command.
-        shared.world.tick(shared.world.now() + 1);
+        // A leader adds a tick before the command. A test may have replaced the first voters.
+        let world = &mut shared.world;
+        let roster = world.governance().roster;
+        let voters = roster
+            .voters()
+            .map(|it| u8::try_from(it.node_id.0).unwrap());
+        let readings = world.readings(&Vec::from_iter(voters.map(|it| (it, world.now() + 1))));
+        let number = world.state.authority.clock.tick.next();
+        world.ok(RawCommand::Tick(number, readings));
     }
 }
