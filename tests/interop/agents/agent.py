@@ -73,6 +73,7 @@ async def lands_after_a_repair(agent: Agent) -> None:
     Path("../receipt").write_text(proof["untrusted_data"]["receipt"])
     person("receipt", "verify", "../receipt", "--policy", f"{sys.argv[1]}/trust-policy.txt")
     assert (await agent.call("journal", {}))["untrusted_data"]["events"]
+    assert (await agent.call("autonomy", {}))["untrusted_data"]["is_measured"] is False
 
 
 async def finishes_a_mission(agent: Agent) -> None:
