@@ -132,7 +132,6 @@ impl Cases {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "few events concern a case")]
     fn follow_action(&mut self, state: &Authority, position: u64, event: &Event) -> Option<()> {
         match event {
             // One decline counts until persons approve, so an agent cannot hide it by a withdrawal.
@@ -174,7 +173,16 @@ impl Cases {
                     self.shown.insert((origin.subject_id.clone(), commit));
                 }
             }
-            _ => {}
+            Event::Ticked(..)
+            | Event::GrantDemoted(..)
+            | Event::GrantRevoked(..)
+            | Event::ConstitutionAmended(..)
+            | Event::RedLatched(..)
+            | Event::SubjectChanged(..)
+            | Event::RootActed(..)
+            | Event::EffectReported(..)
+            | Event::EffectResolved(..)
+            | super::without_side_effect!() => {}
         }
         Some(())
     }

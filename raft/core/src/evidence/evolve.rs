@@ -94,10 +94,6 @@ pub(super) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a Su
 }
 
 /// Updates the evidence, before the event changes anything else.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "few events concern evidence"
-)]
 pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
     let agent_of = |intent| Some(state.intents.get(intent)?.intent.measured_subject().clone());
     match event {
@@ -157,7 +153,13 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
         }
         Event::RootActed(_, Some(_), _) => distrust(state, |_| true),
         Event::Mission(event) => follow_mission(state, event)?,
-        _ => {}
+        Event::Authorized(..)
+        | Event::EffectReported(..)
+        | Event::EffectResolved(..)
+        | Event::Activated(..)
+        | Event::ConstitutionAmended(..)
+        | Event::RootActed(..)
+        | super::without_side_effect!() => {}
     }
     Some(())
 }

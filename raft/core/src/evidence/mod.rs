@@ -96,3 +96,49 @@ impl Authority {
         self.governance.as_ref()?.evidence_rule()
     }
 }
+
+/// The events without a side effect on cases or evidence. A new event must be listed here, or be followed.
+macro_rules! without_side_effect {
+    () => {
+        Event::Bootstrapped(..)
+            | Event::QuorumKeyActivated(..)
+            | Event::Frozen(..)
+            | Event::Prepared(..)
+            | Event::Committed(..)
+            | Event::Aborted(..)
+            | Event::Withdrawn(..)
+            | Event::EffectClaimed(..)
+            | Event::EffectWithheld(..)
+            | Event::RedChained(..)
+            | Event::SafetyIntentStored(..)
+            | Event::SafetyPrepared(..)
+            | Event::LatchCommitting(..)
+            | Event::SafetyCommitted(..)
+            | Event::EpochPublished(..)
+            | Event::SafetyTerminal(..)
+            | Event::OutboxAcknowledged(..)
+            | Event::Refused(..)
+            | Event::StateRoot(..)
+            | Event::ChallengeIssued(..)
+            | Event::GrantGiven(..)
+            | Event::HumanKeyChanged(..)
+            | Event::RosterChanged(..)
+            | Event::QuorumKeyVoided(..)
+            | Event::GroundsReset(..)
+            | Event::FeatureLevelRaised(..)
+            | Event::NodeRejoined(..)
+            | Event::StopPathProven(..)
+            | Event::BootCounted(..)
+            | Event::ApprovalRecorded(..)
+            | Event::Declined(..)
+            | Event::MissionsRecorded(..)
+            | Event::Voided(..)
+            | Event::RepositoryAdded(..)
+            | Event::CheckRequested(..)
+            | Event::CheckReported(..)
+            | Event::GateReported(..)
+            | Event::HeadAdopted(..)
+            | Event::Evidence(..)
+    };
+}
+use without_side_effect;
