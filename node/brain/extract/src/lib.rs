@@ -1,0 +1,1 @@
+//! The parsers of redlatch's brain, and the sandboxed process that runs them.

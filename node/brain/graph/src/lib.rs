@@ -1,0 +1,1 @@
+//! Snapshots of a git repository, and the queries of redlatch's brain.

@@ -1,0 +1,1 @@
+//! Notes, other authored records and proof marks of redlatch's brain.

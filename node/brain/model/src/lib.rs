@@ -1,0 +1,22 @@
+//! `redlatch-brain-model`, the questions that the brain takes and the answers that it gives.
+//!
+//! ```text
+//!   tool, door, console, runner ── Request ─▶ redlatch-brain ── Answer ─▶
+//!   ingest ── path, bytes ─▶ Extractor ── Extraction ─▶ snapshot
+//! ```
+//!
+//! This crate has only data. It must not parse a file or read a repository, so every program may link it.
+
+#![forbid(unsafe_code)]
+
+mod answer;
+mod extraction;
+pub mod record;
+mod request;
+
+pub use answer::{Anchor, Answer, Hit, HitKind, Limit, LimitKind, Verdict};
+pub use extraction::{
+    Citation, CitationKind, Extraction, Extractor, FILE_BYTES_MAX, Import, Lines, Outcome,
+    Reference, Symbol, SymbolKind,
+};
+pub use request::{Block, Context, Impact, North, Request, Seek};

@@ -1,0 +1,1 @@
+//! Authored records and proof marks.

@@ -1,0 +1,1 @@
+//! The brain of redlatch: where things are, what a change reaches, what others have learned.

@@ -1,0 +1,3 @@
+//! The program `redlatch-brain`.
+
+fn main() {}
