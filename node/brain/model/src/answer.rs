@@ -30,6 +30,33 @@ pub struct Answer {
     /// The ratified blocks of the hits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blocks: Vec<String>,
+    /// Notes, locks and other records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub records: Vec<crate::record::Record>,
+    /// After a write: the revision of the store, which a later read can demand.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// The record that the author must sign. Only the program sees it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub draft: Option<String>,
+    /// Where the caller's mission stands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mission: Option<String>,
+    /// The handover document.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub soul: Option<crate::record::Soul>,
+    /// The proof mark.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark: Option<crate::record::Mark>,
+    /// What a patch does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub candidate: Option<crate::record::Candidate>,
+    /// What the check of documents has found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub truth: Option<crate::report::Truth>,
+    /// Suggested blocks and drift.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub xray: Option<crate::report::Xray>,
     /// The query to ask next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<crate::Request>,

@@ -12,6 +12,7 @@
 mod answer;
 mod extraction;
 pub mod record;
+pub mod report;
 mod request;
 
 pub use answer::{Anchor, Answer, Hit, HitKind, Limit, LimitKind, Verdict};

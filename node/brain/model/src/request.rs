@@ -15,6 +15,20 @@ pub enum Request {
     Context(Context),
     /// Where to start a task.
     North(North),
+    /// Whether what documents cite is still there.
+    Documents(crate::report::Documents),
+    /// Suggested blocks, and the drift of ratified blocks.
+    Blocks(crate::report::Blocks),
+    /// Stores a record.
+    Remember(crate::record::Remember),
+    /// Reads records.
+    Recall(crate::record::Recall),
+    /// An impact with a proof mark.
+    Prove(crate::record::Prove),
+    /// A patch as a preview or a candidate commit.
+    Apply(crate::record::Apply),
+    /// The `draft` of an answer with its author's signature, in hex. Only the program sends it: it is no tool.
+    Signed(String),
 }
 
 /// Finds files, symbols, sections and notes.
