@@ -61,7 +61,16 @@ const EDGES: [(&str, &[&str]); 31] = [
     (
         "redlatch-client",
         &[
-            "types", "proto", "link", "service", "journal", "ballot", "tiles", "model", "gate",
+            "types",
+            "proto",
+            "link",
+            "service",
+            "journal",
+            "ballot",
+            "tiles",
+            "model",
+            "gate",
+            "brain-model",
         ],
     ),
     ("redlatch-terminal", &["types", "link", "journal", "client"]),

@@ -32,6 +32,9 @@ pub struct ClientConfig {
     pub sentinel: String,
     /// `host:port` of the actuator's hold line.
     pub actuator: String,
+    /// `host:port` of the brain's service. If empty, the brain reads the caller's clone.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub brain: String,
     /// A person's software authenticator. Development organisms only.
     pub authenticator: PathBuf,
     /// Folder that stores roster changes. If empty, none are stored.
@@ -138,7 +141,7 @@ mod tests {
         assert_eq!(config.missions.hosts, ["example.org", "localhost"]);
         // Otherwise an earlier build could not read a new file.
         let unset = config::print(&ClientConfig::default()).expect("printed");
-        for table in ["missions", "verifiers", "backup"] {
+        for table in ["missions", "verifiers", "backup", "brain"] {
             assert!(!unset.contains(table), "{unset}");
         }
     }

@@ -610,7 +610,10 @@ fn subcommand<S: AsRef<OsStr>>(arguments: &[S]) -> String {
 }
 
 /// Reads a pipe to its end, or to a limit. Returns whether the limit was reached. Then closes the pipe.
-async fn read_at_most(pipe: impl AsyncRead + Unpin, bytes_max: u64) -> io::Result<(Vec<u8>, bool)> {
+pub(crate) async fn read_at_most(
+    pipe: impl AsyncRead + Unpin,
+    bytes_max: u64,
+) -> io::Result<(Vec<u8>, bool)> {
     let mut bytes = Vec::new();
     let mut limited = pipe.take(bytes_max);
     limited.read_to_end(&mut bytes).await?;

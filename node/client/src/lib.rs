@@ -22,6 +22,7 @@ pub mod attest;
 pub mod authenticator;
 pub mod autonomy;
 pub mod block;
+pub mod brain;
 pub mod call;
 pub mod checks;
 pub mod client;

@@ -163,6 +163,7 @@ pub(crate) fn client(files: ProcessFiles, addresses: &Addresses) -> ClientConfig
         verifiers: BTreeMap::new(),
         sentinel: addresses.sentinel.clone(),
         actuator: addresses.hold_line.clone(),
+        brain: String::new(),
         authenticator: PathBuf::new(),
         state: files.data,
         backup: PathBuf::new(),
