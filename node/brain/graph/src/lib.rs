@@ -1,1 +1,33 @@
-//! Snapshots of a git repository, and the queries of redlatch's brain.
+//! `redlatch-brain-graph`, the snapshots of a git repository and the queries on them.
+//!
+//! ```text
+//!   Repository ─▶ ingest ─▶ Snapshot ─▶ View: seek, impact, context, north ─▶ Answer
+//!                   ▲          ▲ ▼
+//!               Extractor     Cache
+//! ```
+//!
+//! A snapshot depends only on a commit, its latest ancestors, the permitted paths and the providers' versions. This crate
+//! must not link a parser, know an organism, or write to a repository. No answer depends on a clock.
+
+#![forbid(unsafe_code)]
+
+mod cache;
+mod error;
+mod git;
+mod ingest;
+pub mod kinds;
+mod pages;
+mod query;
+mod snapshot;
+#[cfg(test)]
+mod testing;
+mod view;
+pub mod words;
+
+pub use cache::{Cache, Cached};
+pub use error::Error;
+pub use git::{Blob, ObjectId, Repository, path_text};
+pub use ingest::{FILES_MAX, Paths, Plan, Progress, Timing, ingest, threads};
+pub use query::{Weights, commits_of};
+pub use snapshot::{Change, File, FileId, Link, Snapshot};
+pub use view::{Place, QUESTION_BYTES_MAX, View, digest_of, lines_of, text_of};

@@ -1,0 +1,170 @@
+//! Keeps the latest snapshots of a clone in a folder, for programs that answer one question and end.
+//!
+//! A file is named `GENERATION-COMMIT`. Nothing is synced: a damaged snapshot fails its digests, and is built again.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use crate::error::Error;
+use crate::git::{ObjectId, Repository};
+use crate::ingest::{Plan, ingest};
+use crate::snapshot::Snapshot;
+
+/// Enough for a few branches.
+const SNAPSHOTS_KEPT: usize = 4;
+const PARTIAL: &str = "partial";
+
+/// The snapshot of a commit.
+pub struct Cached {
+    /// The snapshot.
+    pub snapshot: Snapshot,
+    /// The number of ingests up to this one.
+    pub generation: u64,
+    /// Why the snapshot is only in memory, for example because the disk is full.
+    pub unsaved: Option<io::Error>,
+}
+
+/// A folder of snapshots. Several processes may use it at once.
+pub struct Cache {
+    folder: PathBuf,
+}
+
+impl Cache {
+    /// The snapshots below `folder`. The folder need not exist.
+    pub fn new(folder: &Path) -> Cache {
+        Cache {
+            folder: folder.join("snapshots"),
+        }
+    }
+
+    /// The stored snapshot for `plan`, or else a new one. `plan.previous` is not used.
+    ///
+    /// # Errors
+    /// As [`ingest`].
+    pub fn get(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
+        if let Some(cached) = self.find(repository, plan) {
+            return Ok(cached);
+        }
+        let lock = self.lock();
+        // Another process may have ingested this commit while this one waited.
+        if let Some(cached) = self.find(repository, plan) {
+            return Ok(cached);
+        }
+        let previous = self
+            .list()
+            .first()
+            .and_then(|it| Snapshot::open(&it.2).ok());
+        let built = match ingest(
+            repository,
+            &Plan {
+                previous: previous.as_ref(),
+                ..*plan
+            },
+        ) {
+            Err(Error::Corrupt) => ingest(
+                repository,
+                &Plan {
+                    previous: None,
+                    ..*plan
+                },
+            ),
+            other => other,
+        };
+        self.publish(built?.0, &lock)
+    }
+
+    /// Like [`Cache::get`], but trusts no stored snapshot. Call it after a query has met [`Error::Corrupt`].
+    ///
+    /// # Errors
+    /// As [`ingest`].
+    pub fn rebuild(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
+        let lock = self.lock();
+        self.publish(
+            ingest(
+                repository,
+                &Plan {
+                    previous: None,
+                    ..*plan
+                },
+            )?
+            .0,
+            &lock,
+        )
+    }
+
+    /// Generation, commit and file of each snapshot, newest first.
+    fn list(&self) -> Vec<(u64, ObjectId, PathBuf)> {
+        let parse = |entry: fs::DirEntry| {
+            let name = entry.file_name();
+            let (generation, commit) = name.to_str()?.split_once('-')?;
+            Some((
+                generation.parse().ok()?,
+                ObjectId::parse(commit)?,
+                entry.path(),
+            ))
+        };
+        let mut all: Vec<_> = fs::read_dir(&self.folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(parse)
+            .collect();
+        all.sort_unstable_by(|a, b| b.cmp(a));
+        all
+    }
+
+    fn find(&self, repository: &Repository, plan: &Plan<'_>) -> Option<Cached> {
+        let (generation, _, path) = self.list().into_iter().find(|it| it.1 == plan.commit)?;
+        let snapshot = Snapshot::open(&path).ok()?;
+        let is_current = snapshot.commit() == plan.commit
+            && snapshot.patterns() == plan.paths.patterns()
+            && snapshot.has_providers_of(plan.extractor)
+            && (repository.is_shallow() || !snapshot.is_shallow());
+        is_current.then_some(Cached {
+            snapshot,
+            generation,
+            unsaved: None,
+        })
+    }
+
+    fn lock(&self) -> io::Result<fs::File> {
+        fs::create_dir_all(&self.folder)?;
+        let lock = fs::File::create(self.folder.join("lock"))?;
+        lock.lock()?;
+        Ok(lock)
+    }
+
+    fn publish(&self, snapshot: Snapshot, lock: &io::Result<fs::File>) -> Result<Cached, Error> {
+        let older = self.list();
+        let generation = older.first().map_or(1, |it| it.0.saturating_add(1));
+        let unsaved = match lock {
+            Ok(_) => self
+                .save(
+                    &snapshot.bytes()?,
+                    &format!("{generation}-{}", snapshot.commit()),
+                )
+                .err(),
+            Err(error) => Some(io::Error::new(error.kind(), error.to_string())),
+        };
+        if unsaved.is_none() {
+            older
+                .iter()
+                .skip(SNAPSHOTS_KEPT - 1)
+                .for_each(|it| drop(fs::remove_file(&it.2)));
+        }
+        Ok(Cached {
+            snapshot,
+            generation,
+            unsaved,
+        })
+    }
+
+    fn save(&self, bytes: &[u8], name: &str) -> io::Result<()> {
+        let partial = self.folder.join(PARTIAL);
+        fs::File::create(&partial)
+            .and_then(|mut file| file.write_all(bytes))
+            .and_then(|()| fs::rename(&partial, self.folder.join(name)))
+            .inspect_err(|_| drop(fs::remove_file(&partial)))
+    }
+}

@@ -1,0 +1,426 @@
+//! Reads git objects with plumbing commands. Nothing of the repository runs, and nothing is fetched.
+
+use std::ffi::OsStr;
+use std::fmt::{self, Write as _};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::sync::{Mutex, PoisonError};
+
+use minicbor::{Decode, Encode};
+use redlatch_brain_model::FILE_BYTES_MAX;
+
+use crate::error::Error;
+
+/// Variables by which a calling git hook would choose another repository.
+const FOREIGN_VARIABLES: [&str; 4] = [
+    "GIT_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_COMMON_DIR",
+];
+
+/// The id of a git object, with SHA-1 or SHA-256.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct ObjectId {
+    #[cbor(n(0), with = "minicbor::bytes")]
+    bytes: [u8; 32],
+    #[n(1)]
+    is_long: bool,
+}
+
+impl ObjectId {
+    /// Parses a full id.
+    pub fn parse(text: impl AsRef<[u8]>) -> Option<ObjectId> {
+        let (text, mut bytes) = (text.as_ref(), [0; 32]);
+        let is_long = text.len() == 64;
+        hex::decode_to_slice(text, &mut bytes[..if is_long { 32 } else { 20 }]).ok()?;
+        Some(ObjectId { bytes, is_long })
+    }
+}
+
+impl fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&hex::encode(
+            &self.bytes[..if self.is_long { 32 } else { 20 }],
+        ))
+    }
+}
+
+impl fmt::Debug for ObjectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// What an entry of a tree is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    File,
+    Link,
+    Submodule,
+}
+
+impl Mode {
+    fn parse(mode: &[u8]) -> Mode {
+        match mode {
+            b"120000" => Mode::Link,
+            b"160000" => Mode::Submodule,
+            _ => Mode::File,
+        }
+    }
+}
+
+/// An entry of a commit's tree.
+pub(crate) struct Entry {
+    pub(crate) path: String,
+    pub(crate) mode: Mode,
+    pub(crate) blob: ObjectId,
+}
+
+/// A path that differs between two trees.
+pub(crate) struct Difference {
+    pub(crate) path: String,
+    pub(crate) old: Option<ObjectId>,
+    pub(crate) new: Option<ObjectId>,
+}
+
+/// The content of a blob, or why there is none.
+pub enum Blob {
+    /// The content.
+    Bytes(Vec<u8>),
+    /// It has more than [`FILE_BYTES_MAX`] bytes.
+    TooLarge,
+    /// A partial or damaged clone lacks it.
+    Missing,
+}
+
+/// A clone, bare or with a work tree.
+pub struct Repository {
+    git_dir: PathBuf,
+    common_dir: PathBuf,
+    work_tree: Option<PathBuf>,
+    is_shallow: bool,
+    reader: Mutex<Option<BlobReader>>,
+}
+
+impl Repository {
+    /// Opens the repository that has the folder `path`.
+    ///
+    /// # Errors
+    /// [`Error::NoRepository`].
+    pub fn open(path: &Path) -> Result<Repository, Error> {
+        let output = command()
+            .arg("-C")
+            .arg(path)
+            .args([
+                "rev-parse",
+                "--path-format=absolute",
+                "--git-dir",
+                "--git-common-dir",
+            ])
+            .args(["--is-shallow-repository", "--show-toplevel"])
+            .output()
+            .map_err(Error::io("start git"))?;
+        // In a bare repository, git fails at the last option.
+        let mut lines = output
+            .stdout
+            .split(|it| *it == b'\n')
+            .filter(|it| !it.is_empty());
+        let mut next = || lines.next().map(|it| PathBuf::from(OsStr::from_bytes(it)));
+        match (next(), next(), next()) {
+            (Some(git_dir), Some(common_dir), Some(shallow)) => Ok(Repository {
+                git_dir,
+                common_dir,
+                work_tree: next(),
+                is_shallow: shallow == Path::new("true"),
+                reader: Mutex::default(),
+            }),
+            _ => Err(Error::NoRepository {
+                path: path.to_owned(),
+                cause: first_line(&output.stderr),
+            }),
+        }
+    }
+
+    /// Git's folder that all work trees of this clone share.
+    pub fn common_dir(&self) -> &Path {
+        &self.common_dir
+    }
+
+    /// The top of the work tree, unless the repository is bare.
+    pub fn work_tree(&self) -> Option<&Path> {
+        self.work_tree.as_deref()
+    }
+
+    /// Whether the clone lacked older commits when it was opened.
+    pub fn is_shallow(&self) -> bool {
+        self.is_shallow
+    }
+
+    /// A git command for this repository. It runs no hook, and fetches nothing.
+    pub fn git(&self) -> Command {
+        let mut git = command();
+        git.arg("--git-dir").arg(&self.git_dir);
+        git
+    }
+
+    /// The commit that `revision` names.
+    ///
+    /// # Errors
+    /// [`Error::NoCommit`].
+    pub fn resolve(&self, revision: &str) -> Result<ObjectId, Error> {
+        let name = format!("{revision}^{{commit}}");
+        let id = match self.run(
+            &[
+                "rev-parse",
+                "--verify",
+                "--quiet",
+                "--end-of-options",
+                &name,
+            ],
+            &[],
+        ) {
+            Ok(output) => ObjectId::parse(output.trim_ascii()),
+            Err(Error::Git { .. }) => None,
+            Err(other) => return Err(other),
+        };
+        id.ok_or_else(|| Error::NoCommit(revision.to_owned()))
+    }
+
+    /// Runs git with `input`, and returns its output.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if git ends with an error.
+    pub fn run(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, Error> {
+        let mut child = self
+            .git()
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .map_err(Error::io("start git"))?;
+        let stdin = child.stdin.take().filter(|_| !input.is_empty());
+        let output = std::thread::scope(|scope| {
+            if let Some(mut stdin) = stdin {
+                // If git stops reading, its exit code says why.
+                scope.spawn(move || stdin.write_all(input));
+            }
+            child.wait_with_output()
+        });
+        let output = output.map_err(Error::io("read from git"))?;
+        if !output.status.success() {
+            let command = arguments.first().copied().unwrap_or_default().to_owned();
+            return Err(Error::Git {
+                command,
+                cause: first_line(&output.stderr),
+            });
+        }
+        Ok(output.stdout)
+    }
+
+    /// Reads a blob.
+    ///
+    /// # Errors
+    /// [`Error::Io`] if git does not answer.
+    pub fn read(&self, blob: ObjectId) -> Result<Blob, Error> {
+        let mut slot = self.reader.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reader = match slot.take() {
+            Some(reader) => reader,
+            None => BlobReader::start(self.git()).map_err(Error::io("start git"))?,
+        };
+        let read = reader
+            .read(blob)
+            .map_err(Error::io("read a file from git"))?;
+        // Ending git is quicker than skipping a large blob.
+        if matches!(read, Blob::Bytes(_)) {
+            *slot = Some(reader);
+        }
+        Ok(read)
+    }
+
+    /// All entries of a commit, sorted by path.
+    pub(crate) fn entries(&self, commit: ObjectId) -> Result<Vec<Entry>, Error> {
+        let output = self.run(
+            &["ls-tree", "-r", "-z", "--full-tree", &commit.to_string()],
+            &[],
+        )?;
+        let entry = |record: &[u8]| {
+            let (head, path) = record.split_at(record.iter().position(|it| *it == b'\t')?);
+            let mut words = head.split(|it| *it == b' ');
+            let (mode, blob) = (Mode::parse(words.next()?), ObjectId::parse(words.nth(1)?)?);
+            Some(Entry {
+                path: path_text(&path[1..]),
+                mode,
+                blob,
+            })
+        };
+        let mut entries: Vec<Entry> = output.split(|it| *it == 0).filter_map(entry).collect();
+        entries.sort_by(|a, b| a.path.cmp(&b.path));
+        entries.dedup_by(|a, b| a.path == b.path);
+        Ok(entries)
+    }
+
+    /// For each pair of commits, old and new, the paths that differ.
+    pub(crate) fn differences(
+        &self,
+        pairs: &[(ObjectId, ObjectId)],
+    ) -> Result<Vec<Vec<Difference>>, Error> {
+        if pairs.is_empty() {
+            return Ok(Vec::new());
+        }
+        let input: String = pairs
+            .iter()
+            .map(|(old, new)| format!("{new} {old}\n"))
+            .collect();
+        let arguments = [
+            "diff-tree",
+            "--stdin",
+            "--always",
+            "-r",
+            "-z",
+            "--raw",
+            "--no-abbrev",
+            "--no-renames",
+            "--ignore-submodules=none",
+        ];
+        let output = self.run(&arguments, input.as_bytes())?;
+        let mut all: Vec<Vec<Difference>> = Vec::new();
+        let mut records = output.split(|it| *it == 0).filter(|it| !it.is_empty());
+        while let Some(record) = records.next() {
+            let (Some(head), Some(commit)) = (record.strip_prefix(b":"), all.last_mut()) else {
+                all.push(Vec::new());
+                continue;
+            };
+            let mut ids = head.split(|it| *it == b' ').skip(2);
+            let mut id = || {
+                ids.next()
+                    .and_then(ObjectId::parse)
+                    .filter(|it| it.bytes != [0; 32])
+            };
+            commit.push(Difference {
+                old: id(),
+                new: id(),
+                path: path_text(records.next().unwrap_or_default()),
+            });
+        }
+        if all.len() != pairs.len() {
+            let cause = format!("it has compared {} of {} commits", all.len(), pairs.len());
+            return Err(Error::Git {
+                command: "diff-tree".to_owned(),
+                cause,
+            });
+        }
+        Ok(all)
+    }
+}
+
+fn command() -> Command {
+    let mut git = Command::new("git");
+    for name in FOREIGN_VARIABLES {
+        git.env_remove(name);
+    }
+    git.envs([
+        ("GIT_NO_REPLACE_OBJECTS", "1"),
+        ("GIT_NO_LAZY_FETCH", "1"),
+        ("GIT_ALLOW_PROTOCOL", ""),
+        ("LC_ALL", "C"),
+    ])
+    .args([
+        "-c",
+        "core.hooksPath=/dev/null",
+        "-c",
+        "core.fsmonitor=false",
+    ]);
+    git
+}
+
+fn first_line(stderr: &[u8]) -> String {
+    let text = String::from_utf8_lossy(stderr);
+    text.lines()
+        .next()
+        .unwrap_or_default()
+        .trim_start_matches("fatal: ")
+        .to_owned()
+}
+
+/// Writes each byte that is not UTF-8 as `\xNN`. Different paths give different texts.
+pub fn path_text(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        match chunk.valid() {
+            valid if valid.contains('\\') => text.push_str(&valid.replace("\\x", "\\x5cx")),
+            valid => text.push_str(valid),
+        }
+        for byte in chunk.invalid() {
+            let _ = write!(text, "\\x{byte:02x}");
+        }
+    }
+    text
+}
+
+/// A running `git cat-file --batch`.
+struct BlobReader {
+    child: Child,
+    input: ChildStdin,
+    output: BufReader<ChildStdout>,
+}
+
+impl BlobReader {
+    fn start(mut git: Command) -> io::Result<BlobReader> {
+        git.args(["cat-file", "--batch"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null());
+        let mut child = git.spawn()?;
+        let pipes = child.stdin.take().zip(child.stdout.take());
+        let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
+        Ok(BlobReader {
+            child,
+            input,
+            output: BufReader::new(output),
+        })
+    }
+
+    fn read(&mut self, blob: ObjectId) -> io::Result<Blob> {
+        self.input.write_all(format!("{blob}\n").as_bytes())?;
+        let mut header = String::new();
+        self.output.read_line(&mut header)?;
+        // Git says "missing", or ends without a word if it may not fetch the blob of a partial clone.
+        let Some(size) = header
+            .trim_end()
+            .split_once(" blob ")
+            .and_then(|it| it.1.parse::<usize>().ok())
+        else {
+            return Ok(Blob::Missing);
+        };
+        if size as u64 > FILE_BYTES_MAX {
+            return Ok(Blob::TooLarge);
+        }
+        let mut bytes = vec![0; size + 1];
+        self.output.read_exact(&mut bytes)?;
+        bytes.pop();
+        Ok(Blob::Bytes(bytes))
+    }
+}
+
+impl Drop for BlobReader {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_is_not_utf8_differs_from_its_escaped_spelling() {
+        assert_eq!(path_text(b"caf\xe9.rs"), "caf\\xe9.rs");
+        assert_eq!(path_text(b"caf\\xe9.rs"), "caf\\x5cxe9.rs");
+        assert_eq!(path_text("café.rs".as_bytes()), "café.rs");
+    }
+}

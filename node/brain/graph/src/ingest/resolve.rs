@@ -1,0 +1,302 @@
+//! Links each file to the files that it uses, by imports and names. No compiler is asked, so links can be wrong or missing.
+//!
+//! A used name belongs to the imported files and to the files of the same package that define it. If there is none, it
+//! belongs to the few files that define it at all, unless the name is a plain word such as `open`.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashMap;
+
+use crate::kinds::{self, Language, Role, folder};
+use crate::snapshot::{Content, File, FileId, Link, Links};
+use crate::words::is_compound;
+
+/// A name with more definitions links to none of them without an import.
+const DEFINITIONS_MAX: usize = 3;
+/// An import that fits more modules links to none of them.
+const MODULES_MAX: usize = 64;
+/// The weight of an import, or of a name with one definition.
+const UNIT: u32 = 12;
+/// Files that stand for their folder.
+const FOLDER_FILES: [&str; 5] = ["mod", "lib", "main", "__init__", "index"];
+
+struct Resolver<'a> {
+    files: &'a [File],
+    languages: Vec<Option<Language>>,
+    /// The files that define a name, ascending.
+    definitions: FxHashMap<&'a str, Vec<FileId>>,
+    /// The module of each source file: its path without the extension, or its folder.
+    modules: Vec<&'a str>,
+    /// The files whose module ends with these parts.
+    by_ending: FxHashMap<&'a str, Vec<FileId>>,
+    /// The files of Go and Java in each folder, which see each other's names.
+    packages: FxHashMap<&'a str, Vec<FileId>>,
+}
+
+pub(super) fn links(files: &[File], contents: &[Content<'_>]) -> Vec<Links> {
+    let resolver = Resolver::new(files, contents);
+    let mut all = vec![Links::default(); files.len()];
+    for (id, content) in contents.iter().enumerate() {
+        for link in resolver.dependencies(id, content) {
+            all[link.file].dependants.push(Link { file: id, ..link });
+            all[id].dependencies.push(link);
+        }
+    }
+    all
+}
+
+/// `a/b/c`, `b/c` and `c`.
+fn endings(path: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(path), |it| Some(it.split_once('/')?.1))
+}
+
+/// `a/b/c`, `a/b` and `a`.
+fn beginnings(path: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(path), |it| Some(it.rsplit_once('/')?.0))
+}
+
+fn module(path: &str, language: Option<Language>) -> &str {
+    match language {
+        None | Some(Language::C) => path,
+        Some(Language::Rust | Language::Python | Language::Script)
+            if FOLDER_FILES.contains(&kinds::stem(path)) =>
+        {
+            folder(path)
+        }
+        Some(_) => path.rsplit_once('.').map_or(path, |it| it.0),
+    }
+}
+
+impl<'a> Resolver<'a> {
+    fn new(files: &'a [File], contents: &[Content<'a>]) -> Resolver<'a> {
+        let languages: Vec<_> = files.iter().map(|it| Language::of(&it.path)).collect();
+        let modules: Vec<&str> = files
+            .iter()
+            .zip(&languages)
+            .map(|(file, language)| module(&file.path, *language))
+            .collect();
+        let mut resolver = Resolver {
+            files,
+            languages,
+            modules,
+            definitions: FxHashMap::default(),
+            by_ending: FxHashMap::default(),
+            packages: FxHashMap::default(),
+        };
+        for (id, content) in contents.iter().enumerate() {
+            let Some(language) = resolver.languages[id] else {
+                continue;
+            };
+            for name in content.defines.lines() {
+                resolver.definitions.entry(name).or_default().push(id);
+            }
+            for ending in endings(resolver.modules[id]) {
+                resolver.by_ending.entry(ending).or_default().push(id);
+            }
+            if matches!(language, Language::Go | Language::Java) {
+                resolver
+                    .packages
+                    .entry(folder(&files[id].path))
+                    .or_default()
+                    .push(id);
+            }
+        }
+        resolver
+    }
+
+    fn dependencies(&self, id: FileId, content: &Content<'_>) -> Vec<Link> {
+        let mut links = BTreeMap::new();
+        let mut add = |file, weight, is_certain| {
+            let link = links.entry(file).or_insert(Link {
+                file,
+                weight: 0,
+                is_certain,
+            });
+            link.weight = link.weight.saturating_add(weight);
+            link.is_certain |= is_certain;
+        };
+        let mut imported: Vec<FileId> = content
+            .imports
+            .lines()
+            .flat_map(|it| self.imported(id, it))
+            .collect();
+        imported.extend(content.cites.lines().filter_map(|it| self.cited(id, it)));
+        imported.sort_unstable();
+        imported.dedup();
+        imported.iter().for_each(|file| add(*file, UNIT, true));
+        let mut scopes = self.visible_packages(id, content);
+        scopes.push(&imported);
+
+        let own: Vec<&str> = content.defines.lines().collect();
+        for name in content.uses.lines() {
+            let Some(defining) = self.definitions.get(name) else {
+                continue;
+            };
+            let mut found: Vec<FileId> = scopes
+                .iter()
+                .flat_map(|scope| common(scope, defining))
+                .filter(|it| self.may_use(id, *it))
+                .collect();
+            // A package can have many methods of one name.
+            if found.len() > DEFINITIONS_MAX {
+                found.retain(|it| imported.binary_search(it).is_ok());
+            }
+            // A header only declares what another file defines.
+            let is_open = found.is_empty() || self.languages[id] == Some(Language::C);
+            found
+                .iter()
+                .for_each(|file| add(*file, share(found.len()), true));
+            if is_open
+                && defining.len() <= DEFINITIONS_MAX
+                && own.binary_search(&name).is_err()
+                && is_distinctive(name)
+            {
+                let others = defining
+                    .iter()
+                    .filter(|it| self.may_use(id, **it) && !found.contains(it));
+                others.for_each(|file| add(*file, share(2 * defining.len()), false));
+            }
+        }
+        links.remove(&id);
+        links.into_values().collect()
+    }
+
+    /// Documents cite every language, and only tests use tests.
+    fn may_use(&self, user: FileId, used: FileId) -> bool {
+        let (user_role, used_role) = (self.files[user].role, self.files[used].role);
+        let is_related =
+            user_role == Role::Document || self.languages[user] == self.languages[used];
+        is_related && user != used && (used_role != Role::Test || user_role != Role::Code)
+    }
+
+    /// The file's own package, and those that it imports whole.
+    fn visible_packages(&self, id: FileId, content: &Content<'_>) -> Vec<&[FileId]> {
+        let own = folder(&self.files[id].path);
+        let package = |name: &str| self.packages.get(name).map(Vec::as_slice);
+        match self.languages[id] {
+            Some(Language::Go) => content
+                .imports
+                .lines()
+                .filter_map(|it| endings(it).find_map(package))
+                .chain(package(own))
+                .collect(),
+            // Java's tests are in the same package as the code, below another root.
+            Some(Language::Java) => {
+                let tested = own
+                    .contains("src/test/")
+                    .then(|| own.replacen("src/test/", "src/main/", 1));
+                package(own)
+                    .into_iter()
+                    .chain(tested.as_deref().and_then(package))
+                    .collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The files of an import. Its last parts may name something inside the module.
+    fn imported(&self, id: FileId, target: &str) -> Vec<FileId> {
+        let (path, language) = (&self.files[id].path, self.languages[id]);
+        let (first, rest) = target.split_once('/').unwrap_or((target, ""));
+        let own = self.modules[id];
+        let anchored = match (language, first) {
+            (Some(Language::Go) | None, _) => return Vec::new(),
+            (Some(Language::Rust), "self" | ".") => kinds::join(own, rest),
+            (Some(Language::Rust), "super") => kinds::join(own, &target.replace("super", "..")),
+            (Some(Language::Rust), "crate") => beginnings(own)
+                .find(|it| kinds::file_name(it) == "src")
+                .and_then(|root| kinds::join(root, rest)),
+            (_, "." | "..") => kinds::join(folder(path), target),
+            _ => None,
+        };
+        let target = anchored.as_deref().unwrap_or(target);
+        // TypeScript imports `a.ts` as `a.js`.
+        let target = if language == Some(Language::Script) {
+            target.trim_end_matches(".js").trim_start_matches("@/")
+        } else {
+            target
+        };
+        let tries = match language {
+            Some(Language::C | Language::Script) => 1,
+            _ => 3,
+        };
+        for name in beginnings(target).take(tries) {
+            let candidates = self
+                .by_ending
+                .get(name)
+                .filter(|it| it.len() <= MODULES_MAX);
+            let is_meant = |it: &&FileId| {
+                self.may_use(id, **it) && self.is_importable(id, **it, name, anchored.is_some())
+            };
+            let found: Vec<FileId> = candidates
+                .into_iter()
+                .flatten()
+                .filter(is_meant)
+                .copied()
+                .collect();
+            if !found.is_empty() {
+                return self.nearest(path, found);
+            }
+        }
+        Vec::new()
+    }
+
+    /// Whether `name`, with which the module of `file` ends, can mean that module. `json` does not mean `flask/json`.
+    fn is_importable(&self, user: FileId, file: FileId, name: &str, is_anchored: bool) -> bool {
+        let root = self.modules[file]
+            .strip_suffix(name)
+            .unwrap_or_default()
+            .trim_end_matches('/');
+        if is_anchored || root.is_empty() {
+            return root.is_empty();
+        }
+        name.contains('/')
+            || self.languages[user] == Some(Language::C)
+            || [self.modules[user], folder(&self.files[user].path)].contains(&root)
+            || (self.languages[user] == Some(Language::Python)
+                && matches!(kinds::file_name(root), "src" | "lib"))
+    }
+
+    /// Those of the files that share the most folders with `path`.
+    fn nearest(&self, path: &str, mut files: Vec<FileId>) -> Vec<FileId> {
+        let shared = |file: &FileId| {
+            path.split('/')
+                .zip(self.files[*file].path.split('/'))
+                .take_while(|(a, b)| a == b)
+                .count()
+        };
+        let most = files.iter().map(shared).max();
+        files.retain(|it| Some(shared(it)) == most);
+        files
+    }
+
+    fn cited(&self, id: FileId, text: &str) -> Option<FileId> {
+        let target = text.split(['#', '?']).next()?;
+        let find = |path: String| self.files.binary_search_by(|it| it.path.cmp(&path)).ok();
+        [folder(&self.files[id].path), ""]
+            .into_iter()
+            .find_map(|base| find(kinds::join(base, target)?))
+    }
+}
+
+/// The files that are in both sorted lists.
+fn common<'a>(one: &'a [FileId], other: &'a [FileId]) -> impl Iterator<Item = FileId> + 'a {
+    let (short, long) = if one.len() < other.len() {
+        (one, other)
+    } else {
+        (other, one)
+    };
+    short
+        .iter()
+        .copied()
+        .filter(move |it| long.binary_search(it).is_ok())
+}
+
+fn share(definitions: usize) -> u32 {
+    u32::try_from(definitions).map_or(1, |it| (UNIT / it).max(1))
+}
+
+/// A plain word in lower case is often the name of a function in a library too.
+fn is_distinctive(name: &str) -> bool {
+    name.starts_with(char::is_uppercase) || is_compound(name)
+}

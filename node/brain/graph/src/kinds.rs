@@ -1,0 +1,167 @@
+//! What a path says about its file.
+
+use minicbor::{Decode, Encode};
+
+/// Languages whose files can use each other's names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Language {
+    /// Rust.
+    Rust,
+    /// Python.
+    Python,
+    /// Go.
+    Go,
+    /// JavaScript and TypeScript.
+    Script,
+    /// Java.
+    Java,
+    /// C.
+    C,
+}
+
+impl Language {
+    /// The language of a source file that the brain can parse.
+    pub fn of(path: &str) -> Option<Language> {
+        Some(match extension(path).as_str() {
+            "rs" => Language::Rust,
+            "py" | "pyi" => Language::Python,
+            "go" => Language::Go,
+            "js" | "jsx" | "mjs" | "cjs" | "ts" | "tsx" | "mts" | "cts" => Language::Script,
+            "java" => Language::Java,
+            "c" | "h" => Language::C,
+            _ => return None,
+        })
+    }
+}
+
+/// The purpose of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Role {
+    /// Source code.
+    #[n(0)]
+    Code,
+    /// Source code of tests.
+    #[n(1)]
+    Test,
+    /// Text for people.
+    #[n(2)]
+    Document,
+    /// Configuration, scripts and data.
+    #[n(3)]
+    Other,
+    /// Generated, minified or copied from another project.
+    #[n(4)]
+    Generated,
+}
+
+/// Source files of which the brain reads only the words.
+const UNPARSED_CODE: [&str; 19] = [
+    "cc", "cpp", "cxx", "hpp", "cs", "rb", "php", "kt", "swift", "scala", "vue", "svelte", "ex",
+    "erl", "hs", "ml", "lua", "zig", "dart",
+];
+const DOCUMENTS: [&str; 12] = [
+    "md", "markdown", "mdx", "rst", "adoc", "pdf", "docx", "xlsx", "pptx", "odt", "ods", "odp",
+];
+const TEST_FOLDERS: [&str; 6] = ["test", "tests", "__tests__", "spec", "testdata", "e2e"];
+const TEST_ENDINGS: [&str; 7] = [
+    "_test", "_tests", ".test", ".spec", "Test", "Tests", "_spec",
+];
+
+impl Role {
+    /// The role of a path. `reason` is that of the file's extraction.
+    pub(crate) fn of(path: &str, reason: &str) -> Role {
+        let has_folder = |names: &[&str]| folder(path).split('/').any(|it| names.contains(&it));
+        let (extension, stem) = (extension(path), stem(path));
+        if reason.starts_with("generated")
+            || reason.starts_with("minified")
+            || has_folder(&["vendor", "node_modules", "third_party"])
+        {
+            Role::Generated
+        } else if DOCUMENTS.contains(&extension.as_str()) {
+            Role::Document
+        } else if Language::of(path).is_none() && !UNPARSED_CODE.contains(&extension.as_str()) {
+            Role::Other
+        } else if has_folder(&TEST_FOLDERS)
+            || matches!(stem, "test" | "tests")
+            || tested_stem(path) != stem
+        {
+            Role::Test
+        } else {
+            Role::Code
+        }
+    }
+}
+
+/// The folder of a path. It is empty at the top.
+pub fn folder(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |it| it.0)
+}
+
+/// The last part of a path.
+pub fn file_name(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |it| it.1)
+}
+
+/// The file's name without its extension.
+pub(crate) fn stem(path: &str) -> &str {
+    let name = file_name(path);
+    name.rsplit_once('.').map_or(name, |it| it.0)
+}
+
+/// The stem without the mark of a test: `app` for `test_app.py`, `app_test.go` and `app.c`.
+pub(crate) fn tested_stem(path: &str) -> &str {
+    let stem = stem(path);
+    let without_ending = TEST_ENDINGS.iter().find_map(|it| stem.strip_suffix(it));
+    without_ending
+        .or(stem.strip_prefix("test_"))
+        .unwrap_or(stem)
+}
+
+/// The extension in lower case.
+pub(crate) fn extension(path: &str) -> String {
+    file_name(path)
+        .rsplit_once('.')
+        .map_or(String::new(), |it| it.1.to_ascii_lowercase())
+}
+
+/// Joins a relative path to a folder. `None` if the result is outside the repository.
+pub fn join(folder: &str, relative: &str) -> Option<String> {
+    let mut parts = Vec::new();
+    for part in folder.split('/').chain(relative.split('/')) {
+        match part {
+            "" | "." => {}
+            ".." => drop(parts.pop()?),
+            _ => parts.push(part),
+        }
+    }
+    Some(parts.join("/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tells_tests_from_code_by_the_customs_of_each_language() {
+        for path in [
+            "tests/a.rs",
+            "src/tests.rs",
+            "a_test.go",
+            "test_a.py",
+            "a.spec.ts",
+            "ATest.java",
+        ] {
+            assert_eq!(Role::of(path, ""), Role::Test, "{path}");
+        }
+        assert_eq!(Role::of("src/LATEST.RS", ""), Role::Code);
+        assert_eq!(Role::of("vendor/a.go", ""), Role::Generated);
+        assert_eq!(Role::of("tests/README.md", ""), Role::Document);
+    }
+
+    #[test]
+    fn a_joined_path_stays_in_the_repository() {
+        assert_eq!(join("a/b", "../c/./d").as_deref(), Some("a/c/d"));
+        assert_eq!(join("a", "../../d"), None);
+    }
+}

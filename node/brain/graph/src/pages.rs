@@ -1,0 +1,192 @@
+//! The file of a snapshot: pages that a query reads one by one, each checked by its digest.
+//!
+//! ```text
+//!   magic │ count │ digest of the directory │ directory: length and digest of each page │ pages
+//! ```
+//!
+//! The digest of the directory is the digest of the snapshot. An ingest copies unchanged pages without hashing them.
+
+use std::borrow::Cow;
+use std::fs::File;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+
+use sha2::{Digest as _, Sha256};
+
+use crate::error::Error;
+
+/// Change the number with any rule that changes a snapshot. Old snapshots are then built again.
+const MAGIC: &[u8; 16] = b"redlatch-brain-1";
+const HEADER_BYTES: usize = MAGIC.len() + 8 + 32;
+const ENTRY_BYTES: usize = 8 + 32;
+
+type Digest = [u8; 32];
+
+/// A page for a new snapshot.
+pub(crate) struct Page<'a> {
+    pub(crate) bytes: Cow<'a, [u8]>,
+    digest: Digest,
+}
+
+impl Page<'_> {
+    pub(crate) fn new(bytes: Vec<u8>) -> Page<'static> {
+        Page {
+            digest: Sha256::digest(&bytes).into(),
+            bytes: bytes.into(),
+        }
+    }
+
+    pub(crate) fn of(value: &impl minicbor::Encode<()>) -> Page<'static> {
+        // Encoding into a vector cannot fail.
+        Page::new(minicbor::to_vec(value).unwrap_or_default())
+    }
+
+    pub(crate) fn verify(&self) -> Result<(), Error> {
+        (Sha256::digest(&self.bytes)[..] == self.digest)
+            .then_some(())
+            .ok_or(Error::Corrupt)
+    }
+}
+
+enum Source {
+    Memory(Vec<u8>),
+    File(File),
+}
+
+impl Source {
+    fn read(&self, range: Range<usize>) -> Result<Cow<'_, [u8]>, Error> {
+        match self {
+            Source::Memory(bytes) => bytes.get(range).map(Cow::Borrowed).ok_or(Error::Corrupt),
+            Source::File(file) => {
+                let mut bytes = vec![0; range.len()];
+                file.read_exact_at(&mut bytes, range.start as u64)
+                    .map_err(Error::io("read the snapshot"))?;
+                Ok(bytes.into())
+            }
+        }
+    }
+}
+
+/// The pages of a snapshot, in memory or in a file.
+pub(crate) struct Pages {
+    source: Source,
+    digest: Digest,
+    directory: Vec<(Range<usize>, Digest)>,
+    length: usize,
+}
+
+fn number(bytes: &[u8]) -> Result<usize, Error> {
+    let number = u64::from_le_bytes(*bytes.first_chunk().ok_or(Error::Corrupt)?);
+    usize::try_from(number).map_err(|_| Error::Corrupt)
+}
+
+impl Pages {
+    pub(crate) fn join(pages: &[Page<'_>]) -> Result<Pages, Error> {
+        let mut directory = Vec::with_capacity(pages.len() * ENTRY_BYTES);
+        for page in pages {
+            directory.extend_from_slice(&(page.bytes.len() as u64).to_le_bytes());
+            directory.extend_from_slice(&page.digest);
+        }
+        let (count, digest) = (
+            (pages.len() as u64).to_le_bytes(),
+            Sha256::digest(&directory),
+        );
+        let mut parts = vec![&MAGIC[..], &count, &digest, &directory];
+        parts.extend(pages.iter().map(|it| &*it.bytes));
+        Pages::of_bytes(parts.concat())
+    }
+
+    pub(crate) fn of_bytes(bytes: Vec<u8>) -> Result<Pages, Error> {
+        Pages::load(bytes.len(), Source::Memory(bytes))
+    }
+
+    pub(crate) fn of_file(file: File) -> Result<Pages, Error> {
+        let length = file
+            .metadata()
+            .map_err(Error::io("read the snapshot"))?
+            .len();
+        Pages::load(
+            usize::try_from(length).map_err(|_| Error::Corrupt)?,
+            Source::File(file),
+        )
+    }
+
+    fn load(length: usize, source: Source) -> Result<Pages, Error> {
+        let after = |start: usize, bytes: usize| {
+            start
+                .checked_add(bytes)
+                .filter(|it| *it <= length)
+                .ok_or(Error::Corrupt)
+        };
+        let header = source.read(0..after(0, HEADER_BYTES)?)?;
+        let header = header.strip_prefix(MAGIC).ok_or(Error::Corrupt)?;
+        let mut end = after(HEADER_BYTES, number(header)?.saturating_mul(ENTRY_BYTES))?;
+        let entries = source.read(HEADER_BYTES..end)?;
+        let digest: Digest = Sha256::digest(&entries).into();
+        let mut directory = Vec::with_capacity(entries.len() / ENTRY_BYTES);
+        for entry in entries.chunks_exact(ENTRY_BYTES) {
+            let start = end;
+            end = after(start, number(entry)?)?;
+            directory.push((start..end, *entry.last_chunk().ok_or(Error::Corrupt)?));
+        }
+        if digest != header[8..] || end != length {
+            return Err(Error::Corrupt);
+        }
+        Ok(Pages {
+            source,
+            digest,
+            directory,
+            length,
+        })
+    }
+
+    pub(crate) fn digest(&self) -> String {
+        hex::encode(self.digest)
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.directory.len()
+    }
+
+    pub(crate) fn bytes(&self) -> Result<Cow<'_, [u8]>, Error> {
+        self.source.read(0..self.length)
+    }
+
+    /// A page for another snapshot. It keeps its digest, so damage still shows there.
+    pub(crate) fn copy(&self, index: usize) -> Result<Page<'_>, Error> {
+        let (range, digest) = self.directory.get(index).ok_or(Error::Corrupt)?;
+        Ok(Page {
+            bytes: self.source.read(range.clone())?,
+            digest: *digest,
+        })
+    }
+
+    pub(crate) fn read(&self, index: usize) -> Result<Cow<'_, [u8]>, Error> {
+        let page = self.copy(index)?;
+        page.verify()?;
+        Ok(page.bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notices_every_changed_byte_and_every_cut() {
+        let pages = Pages::join(&[Page::new(b"one".to_vec()), Page::new(b"two".to_vec())]).unwrap();
+        let bytes = pages.bytes().unwrap().into_owned();
+        let is_whole = |bytes: Vec<u8>| {
+            Pages::of_bytes(bytes).is_ok_and(|it| it.read(0).is_ok() && it.read(1).is_ok())
+        };
+        assert!(is_whole(bytes.clone()));
+        for at in 0..bytes.len() {
+            let mut changed = bytes.clone();
+            changed[at] ^= 0x80;
+            assert!(
+                !is_whole(changed) && !is_whole(bytes[..at].to_vec()),
+                "{at}"
+            );
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! The four queries. Each is a method of [`crate::View`].
+//!
+//! Scores are integers and ties are ordered by path, so equal snapshots give equal answers on every machine.
+
+mod context;
+mod impact;
+mod rank;
+mod seek;
+#[cfg(test)]
+mod tests;
+
+pub use impact::commits_of;
+pub use rank::Weights;

@@ -1,0 +1,211 @@
+//! `context`: source within a budget. The anchors come first, then signatures of what they use and of their users.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use redlatch_brain_model::{Answer, Context, Hit, HitKind, Limit, LimitKind, Lines, Verdict};
+
+use crate::error::Error;
+use crate::view::{Place, View, bounded, counted, lines_of, some_of};
+
+const ANCHORS_MAX: usize = 32;
+/// The most places that one anchor stands for.
+const PLACES_MAX: usize = 4;
+/// The most neighbours of each kind for one place.
+const NEIGHBOURS_MAX: usize = 6;
+
+/// An answer that is being filled.
+struct Packing {
+    answer: Answer,
+    budget: usize,
+    listed: BTreeSet<(String, Lines)>,
+}
+
+impl Packing {
+    fn add(&mut self, hit: Hit) {
+        if !self
+            .listed
+            .insert((hit.anchor.path.clone(), hit.anchor.lines))
+        {
+            return;
+        }
+        match self
+            .budget
+            .checked_sub(hit.data.as_ref().map_or(0, String::len))
+        {
+            Some(rest) => {
+                self.budget = rest;
+                self.answer.hits.push(hit);
+            }
+            None => self.answer.omitted.push(hit.anchor),
+        }
+    }
+}
+
+impl View<'_> {
+    /// Reads the source of the anchors, and the signatures of their neighbours and tests.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for a request over a limit, and if the snapshot or git cannot be read.
+    pub fn context(&self, request: &Context) -> Result<Answer, Error> {
+        if !(1..=ANCHORS_MAX).contains(&request.anchors.len()) {
+            return Err(Error::Invalid(format!("name 1 to {ANCHORS_MAX} anchors")));
+        }
+        let budget = bounded("budget", request.budget, 16_000, 1_000_000)?;
+        let mut packing = Packing {
+            answer: self.answer(Verdict::Act, "this is the source at that commit"),
+            budget,
+            listed: BTreeSet::new(),
+        };
+        let (mut places, mut unknown) = (Vec::new(), Vec::new());
+        for spec in &request.anchors {
+            let mut found = self.places(spec)?;
+            found.retain(|it| self.snapshot.files()[it.file].outcome.is_read());
+            unknown.extend(found.is_empty().then_some(spec.as_str()));
+            if found.iter().any(|it| it.file != found[0].file) {
+                packing.answer.limits.push(Limit {
+                    kind: LimitKind::AmbiguousName,
+                    text: self.ambiguity(spec, &found),
+                });
+                (packing.answer.verdict, packing.answer.reason) = (
+                    Verdict::Verify,
+                    format!("{spec} is ambiguous: name it as PATH:SYMBOL"),
+                );
+            }
+            places.extend(found.into_iter().take(PLACES_MAX));
+        }
+        for (at, place) in places.iter().enumerate() {
+            // A long first anchor leaves the others at least an equal part of half the budget.
+            let others = (places.len() - at - 1) * (budget / 2 / places.len());
+            let allowed = packing.budget.saturating_sub(others);
+            self.add_source(place, allowed, &mut packing)?;
+        }
+        for place in &places {
+            self.neighbours(place)?
+                .into_iter()
+                .for_each(|hit| packing.add(hit));
+        }
+        let mut answer = packing.answer;
+        if !answer.omitted.is_empty() {
+            answer.limits.push(Limit {
+                kind: LimitKind::Truncated,
+                text: format!(
+                    "{} did not fit into {budget} bytes",
+                    counted(answer.omitted.len(), "place")
+                ),
+            });
+        }
+        if !unknown.is_empty() {
+            answer.verdict = if places.is_empty() {
+                Verdict::Abstain
+            } else {
+                Verdict::Verify
+            };
+            answer.reason = format!(
+                "{} that the brain could read",
+                self.unknown(&some_of(unknown))
+            );
+        }
+        Ok(answer)
+    }
+
+    /// Adds as many lines of a place as fit into `allowed` bytes, and lists the rest as omitted.
+    fn add_source(
+        &self,
+        place: &Place,
+        mut allowed: usize,
+        packing: &mut Packing,
+    ) -> Result<(), Error> {
+        let text = self.text(place.file)?;
+        let lines = self.anchor_in(place, &text).lines;
+        let (mut data, mut next) = (String::new(), lines.first);
+        let mut source = lines_of(&text, lines).peekable();
+        while let Some(line) = source.next_if(|it| it.len() < allowed) {
+            data.extend([line, "\n"]);
+            (allowed, next) = (allowed - line.len() - 1, next + 1);
+        }
+        let part = |first, last| Place {
+            lines: Some(Lines { first, last }),
+            ..place.clone()
+        };
+        if source.peek().is_some() {
+            packing
+                .answer
+                .omitted
+                .push(self.anchor_in(&part(next, lines.last), &text));
+        }
+        if !data.is_empty() || text.is_empty() {
+            let shown = part(lines.first, (next - 1).max(lines.first));
+            packing.add(Hit {
+                data: Some(data),
+                ..self.hit(HitKind::Target, &shown, &text, "asked about".to_owned())
+            });
+        }
+        Ok(())
+    }
+
+    /// Definitions that a place uses, its users, and its tests. Each has its signature.
+    fn neighbours(&self, place: &Place) -> Result<Vec<Hit>, Error> {
+        let references = self.snapshot.extraction(place.file)?.references;
+        let used = references.iter().filter(|it| {
+            place
+                .lines
+                .is_none_or(|lines| it.lines.iter().any(|line| lines.contains(*line)))
+        });
+        let used: BTreeSet<&str> = used.map(|it| it.name.as_str()).collect();
+        let mut links = self.snapshot.dependencies(place.file)?;
+        links.sort_by_key(|it| (!it.is_certain, Reverse(it.weight)));
+        let mut definitions = Vec::new();
+        for file in place
+            .lines
+            .map(|_| place.file)
+            .into_iter()
+            .chain(links.iter().map(|it| it.file).take(ANCHORS_MAX))
+        {
+            let is_shown =
+                |line| file == place.file && place.lines.is_some_and(|it| it.contains(line));
+            let symbols = self.snapshot.extraction(file)?.symbols.into_iter();
+            definitions.extend(
+                symbols
+                    .filter(|it| used.contains(it.name.as_str()) && !is_shown(it.lines.first))
+                    .map(|it| (file, it)),
+            );
+        }
+        // A long name is less often a coincidence.
+        definitions.sort_by_key(|it| Reverse(it.1.name.len()));
+        definitions.dedup_by(|a, b| a.1.name == b.1.name);
+        let mut hits = Vec::new();
+        for (file, symbol) in definitions.into_iter().take(NEIGHBOURS_MAX) {
+            let hit = self.hit(
+                HitKind::Dependency,
+                &Place::of(file, &symbol),
+                &self.text(file)?,
+                format!("used by {}", self.path(place.file)),
+            );
+            hits.push(Hit {
+                data: Some(symbol.signature),
+                ..hit
+            });
+        }
+        let mut users = self.direct_users(place)?;
+        users.sort_by_key(|it| Reverse(it.weight));
+        let is_test = |file: usize| self.snapshot.files()[file].role == crate::kinds::Role::Test;
+        let (tests, others): (Vec<_>, Vec<_>) = users.iter().partition(|it| is_test(it.place.file));
+        for user in others
+            .into_iter()
+            .take(NEIGHBOURS_MAX)
+            .chain(tests.into_iter().take(NEIGHBOURS_MAX))
+        {
+            let symbols = self.snapshot.extraction(user.place.file)?.symbols;
+            let data = symbols
+                .into_iter()
+                .find(|it| Some(it.lines) == user.place.lines)
+                .map(|it| it.signature);
+            hits.push(Hit {
+                data,
+                ..self.reached_hit(user)?
+            });
+        }
+        Ok(hits)
+    }
+}

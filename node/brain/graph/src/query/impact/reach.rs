@@ -1,0 +1,241 @@
+//! Follows references backwards, from changed symbols to the symbols that use them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_brain_model::{CitationKind, Extraction, Lines, Symbol, SymbolKind};
+
+use crate::error::Error;
+use crate::kinds::Role;
+use crate::snapshot::{FileId, Snapshot};
+use crate::view::Place;
+use crate::words;
+
+/// How far references are followed.
+pub(super) const HOPS: u32 = 3;
+
+/// What has changed in one file.
+pub(in crate::query) struct Target {
+    /// `None` for symbols that no longer exist.
+    pub(super) file: Option<FileId>,
+    pub(super) names: BTreeSet<String>,
+    /// Whether every user of the file is reached, also one that uses none of the names.
+    pub(super) is_whole: bool,
+}
+
+/// A file that a change reaches.
+pub(in crate::query) struct Reached {
+    /// The first use.
+    pub(in crate::query) place: Place,
+    pub(super) hops: u32,
+    /// The file that it uses, and a name there.
+    pub(super) through: Option<FileId>,
+    pub(super) name: Option<String>,
+    pub(in crate::query) weight: u32,
+}
+
+impl Target {
+    pub(super) fn of(snapshot: &Snapshot, place: &Place) -> Result<Target, Error> {
+        let extraction = snapshot.extraction(place.file)?;
+        let is_inside = |it: &&Symbol| match (place.lines, &place.name) {
+            (None, _) => true,
+            (Some(lines), None) => lines.overlaps(it.lines),
+            (Some(lines), Some(_)) => {
+                lines.contains(it.lines.first) && lines.contains(it.lines.last)
+            }
+        };
+        let names: BTreeSet<String> = extraction
+            .symbols
+            .iter()
+            .filter(is_inside)
+            .map(|it| it.name.clone())
+            .collect();
+        let is_whole = place.lines.is_none()
+            || names.is_empty()
+            || snapshot.files()[place.file].role == Role::Document;
+        Ok(Target::new(place.file, &extraction, names, is_whole))
+    }
+
+    /// Adds the file's own symbols that use one of the names: a private function reaches others through its callers.
+    pub(super) fn new(
+        file: FileId,
+        extraction: &Extraction,
+        mut names: BTreeSet<String>,
+        is_whole: bool,
+    ) -> Target {
+        if is_whole {
+            names.extend(extraction.symbols.iter().map(|it| it.name.clone()));
+        }
+        let mut pending: Vec<String> = if is_whole {
+            Vec::new()
+        } else {
+            names.iter().cloned().collect()
+        };
+        while let Some(name) = pending.pop() {
+            let Ok(at) = extraction
+                .references
+                .binary_search_by(|it| it.name.cmp(&name))
+            else {
+                continue;
+            };
+            let users = extraction.references[at]
+                .lines
+                .iter()
+                .filter_map(|line| innermost(&extraction.symbols, *line));
+            pending.extend(
+                users
+                    .filter(|it| names.insert(it.name.clone()))
+                    .map(|it| it.name.clone()),
+            );
+        }
+        Target {
+            file: Some(file),
+            names,
+            is_whole,
+        }
+    }
+}
+
+/// The smallest symbol around a line. Symbols are sorted by their first line.
+fn innermost(symbols: &[Symbol], line: u32) -> Option<&Symbol> {
+    symbols[..symbols.partition_point(|it| it.lines.first <= line)]
+        .iter()
+        .rev()
+        .find(|it| it.lines.contains(line))
+}
+
+/// The lines of a file that use or cite one of the names, each with the name.
+fn uses<'a>(extraction: &'a Extraction, names: &BTreeSet<String>) -> Vec<(u32, &'a str)> {
+    let references = extraction
+        .references
+        .iter()
+        .filter(|it| names.contains(&it.name));
+    let cited = extraction
+        .citations
+        .iter()
+        .filter(|it| it.kind == CitationKind::Symbol);
+    let cited = cited
+        .filter_map(|it| Some((it.line, words::identifiers(&it.text).last()?)))
+        .filter(|it| names.contains(it.1));
+    references
+        .flat_map(|it| it.lines.iter().map(|line| (*line, it.name.as_str())))
+        .chain(cited)
+        .collect()
+}
+
+/// The files that may use a target, each with the weight of its link.
+fn candidates(snapshot: &Snapshot, target: &Target) -> Result<Vec<(FileId, u32)>, Error> {
+    match target.file {
+        Some(file) => Ok(snapshot
+            .dependants(file)?
+            .iter()
+            .map(|it| (it.file, it.weight))
+            .collect()),
+        None => {
+            let users: Vec<Vec<FileId>> = target
+                .names
+                .iter()
+                .map(|it| snapshot.users(it))
+                .collect::<Result<_, _>>()?;
+            // A use of a removed name is the strongest link.
+            Ok(users
+                .into_iter()
+                .flatten()
+                .map(|it| (it, u32::from(u16::MAX)))
+                .collect())
+        }
+    }
+}
+
+/// The files within `hops_max` references of the targets, without the targets' own files.
+pub(super) fn dependants(
+    snapshot: &Snapshot,
+    targets: &[Target],
+    hops_max: u32,
+) -> Result<BTreeMap<FileId, Reached>, Error> {
+    let mut reached = BTreeMap::new();
+    // The names of each file that are already followed. A longer way can reach other symbols of the same file.
+    let mut followed = BTreeMap::<FileId, BTreeSet<String>>::new();
+    for target in targets {
+        followed.extend(target.file.map(|it| (it, target.names.clone())));
+    }
+    let mut next: Vec<Target> = Vec::new();
+    for hops in 1..=hops_max {
+        let frontier = std::mem::take(&mut next);
+        let mut users = BTreeMap::<FileId, Vec<(&Target, u32)>>::new();
+        for target in if hops == 1 { targets } else { &frontier } {
+            for (file, weight) in candidates(snapshot, target)? {
+                users.entry(file).or_default().push((target, weight));
+            }
+        }
+        // Nothing uses a test or a document in a way that breaks.
+        let passes_on = |file: FileId| {
+            hops < hops_max && matches!(snapshot.files()[file].role, Role::Code | Role::Generated)
+        };
+        users.retain(|file, _| passes_on(*file) || !reached.contains_key(file));
+        for (file, used) in users {
+            let extraction = snapshot.extraction(file)?;
+            let Some((first, mut target)) = visit(file, &extraction, &used, hops) else {
+                continue;
+            };
+            reached.entry(file).or_insert(first);
+            let known = followed.entry(file).or_default();
+            target.names.retain(|name| known.insert(name.clone()));
+            next.extend((passes_on(file) && !target.names.is_empty()).then_some(target));
+        }
+    }
+    targets
+        .iter()
+        .filter_map(|it| it.file)
+        .for_each(|it| drop(reached.remove(&it)));
+    Ok(reached)
+}
+
+/// How a file uses the targets, and which of its own symbols that changes.
+fn visit(
+    file: FileId,
+    extraction: &Extraction,
+    used: &[(&Target, u32)],
+    hops: u32,
+) -> Option<(Reached, Target)> {
+    let (mut best, mut names) = (None::<Reached>, BTreeSet::new());
+    for (target, weight) in used {
+        let uses = uses(extraction, &target.names);
+        if uses.is_empty() && !target.is_whole {
+            continue;
+        }
+        names.extend(
+            uses.iter()
+                .filter_map(|it| innermost(&extraction.symbols, it.0))
+                .filter(|it| it.kind != SymbolKind::Section)
+                .map(|it| it.name.clone()),
+        );
+        if best.as_ref().is_some_and(|it| it.weight >= *weight) {
+            continue;
+        }
+        // A long name is less often a coincidence, and a use in a function says more than its import.
+        let shown = uses.iter().rev().max_by_key(|(line, name)| {
+            (name.len(), innermost(&extraction.symbols, *line).is_some())
+        });
+        let place = shown.map_or(Place::whole(file), |(line, _)| {
+            match innermost(&extraction.symbols, *line) {
+                Some(symbol) => Place::of(file, symbol),
+                None => Place {
+                    file,
+                    lines: Some(Lines {
+                        first: *line,
+                        last: *line,
+                    }),
+                    name: None,
+                },
+            }
+        });
+        best = Some(Reached {
+            place,
+            hops,
+            through: target.file,
+            name: shown.map(|it| it.1.to_owned()),
+            weight: *weight,
+        });
+    }
+    Some((best?, Target::new(file, extraction, names, false)))
+}

@@ -1,0 +1,524 @@
+//! Ranks files for the words of a question. Each signal gives a file 0 to [`ONE`], and the weights mix the signals.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use crate::error::Error;
+use crate::kinds::{self, Role};
+use crate::snapshot::{Field, FileId, Snapshot};
+use crate::view::View;
+use crate::words;
+
+/// The unit of fixed-point numbers.
+pub(super) const ONE: u64 = 1_000;
+/// Later terms of a long question do not count.
+const TERMS_MAX: usize = 64;
+/// A commit counts half after this many later ones.
+const HALF_LIFE: u64 = 200;
+/// How many of the best files pass a part of their score to their neighbours.
+const SEEDS: usize = 3;
+/// Words of questions that say nothing about the place.
+const STOP_WORDS: &str = "a about an and are as at be by can do does for from has have how if in into is it its of on or our should so \
+    that the their there this to was we what when where which who why will with";
+
+/// How much each signal counts. The benchmark's baselines are rankings with one signal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Weights {
+    pub(super) seek: Signals,
+    /// What remains of the score of a test, a document, another file and a generated file.
+    pub(super) roles: [u64; 4],
+    pub(super) impact: Relation,
+}
+
+/// What speaks for a file as the answer to a question.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Signals {
+    /// BM25 over text and path.
+    pub(super) words: u64,
+    /// The share of the question that is in the file.
+    pub(super) coverage: u64,
+    pub(super) path: u64,
+    /// The share of the file's name that is in the question.
+    pub(super) file_name: u64,
+    /// BM25 over the names that the file defines.
+    pub(super) names: u64,
+    /// The file defines a name of the question.
+    pub(super) defines: u64,
+    /// Commits with a similar subject have changed the file.
+    pub(super) history: u64,
+    /// The file has changed often and lately.
+    pub(super) activity: u64,
+    /// One of the best files uses the file, or is used by it.
+    pub(super) neighbour: u64,
+}
+
+/// What speaks for a file as one that a change reaches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Relation {
+    /// The share of the target's commits that have changed the file too.
+    pub(super) co_change: u64,
+    /// The file is a dependant. Falls with each hop.
+    pub(super) reach: u64,
+    /// How many of the target's names it uses.
+    pub(super) usage: u64,
+    /// The target uses the file.
+    pub(super) dependency: u64,
+    pub(super) same_folder: u64,
+    /// It is the target's test or header, by its name.
+    pub(super) twin: u64,
+    pub(super) activity: u64,
+}
+
+impl Weights {
+    /// The brain's own ranking, fitted on the benchmark's training repositories.
+    pub const MIXED: Weights = Weights {
+        seek: Signals {
+            words: 40,
+            coverage: 10,
+            path: 10,
+            file_name: 10,
+            names: 10,
+            defines: 30,
+            history: 25,
+            activity: 20,
+            neighbour: 5,
+        },
+        roles: [800, 700, 600, 300],
+        impact: Relation {
+            co_change: 100,
+            reach: 15,
+            usage: 15,
+            dependency: 10,
+            same_folder: 5,
+            twin: 30,
+            activity: 10,
+        },
+    };
+    /// Words alone.
+    pub const BM25: Weights = Weights {
+        seek: Signals {
+            words: 100,
+            ..Signals::NONE
+        },
+        roles: [ONE; 4],
+        impact: Relation::NONE,
+    };
+    /// Common commits alone.
+    pub const CO_CHANGE: Weights = Weights {
+        seek: Signals::NONE,
+        roles: [ONE; 4],
+        impact: Relation {
+            co_change: 100,
+            ..Relation::NONE
+        },
+    };
+}
+
+impl Signals {
+    const NONE: Signals = Signals {
+        words: 0,
+        coverage: 0,
+        path: 0,
+        file_name: 0,
+        names: 0,
+        defines: 0,
+        history: 0,
+        activity: 0,
+        neighbour: 0,
+    };
+
+    fn values(&self) -> [u64; 9] {
+        [
+            self.words,
+            self.coverage,
+            self.path,
+            self.file_name,
+            self.names,
+            self.defines,
+            self.history,
+            self.activity,
+            self.neighbour,
+        ]
+    }
+}
+
+impl Relation {
+    const NONE: Relation = Relation {
+        co_change: 0,
+        reach: 0,
+        usage: 0,
+        dependency: 0,
+        same_folder: 0,
+        twin: 0,
+        activity: 0,
+    };
+
+    fn values(&self) -> [u64; 7] {
+        [
+            self.co_change,
+            self.reach,
+            self.usage,
+            self.dependency,
+            self.same_folder,
+            self.twin,
+            self.activity,
+        ]
+    }
+
+    pub(super) fn score(&self, weights: &Weights) -> u32 {
+        narrow(mix(&self.values(), &weights.impact.values()))
+    }
+}
+
+fn mix(values: &[u64], weights: &[u64]) -> u64 {
+    values
+        .iter()
+        .zip(weights)
+        .map(|(value, weight)| value * weight)
+        .sum()
+}
+
+fn narrow(score: u64) -> u32 {
+    u32::try_from(score).unwrap_or(u32::MAX)
+}
+
+/// The binary logarithm of a fixed-point number that is at least one.
+pub(super) fn log2(number: u64) -> u64 {
+    let mut rest = (u128::from(number.max(ONE)) << 32) / u128::from(ONE);
+    let whole = rest.ilog2() - 32;
+    rest >>= whole;
+    let mut result = u64::from(whole);
+    for _ in 0..10 {
+        rest = (rest * rest) >> 32;
+        let bit = rest >> 33 != 0;
+        rest >>= u8::from(bit);
+        result = result * 2 + u64::from(bit);
+    }
+    result * ONE / 1024
+}
+
+/// The inverse document frequency of BM25.
+fn rarity(having: usize, all: usize) -> u64 {
+    log2(ONE * (2 * all as u64 + 2) / (2 * having as u64 + 1))
+}
+
+/// BM25's weight of a count, with k1 = 1.2 and b = 0.75. `length` is relative to the average.
+fn saturated(count: u32, length: u64) -> u64 {
+    let count = u64::from(count) * ONE;
+    count * 2_200 / (count + 300 + 900 * length / ONE)
+}
+
+/// The weight of a commit after `age` later ones.
+pub(super) fn recency(age: usize) -> u64 {
+    ONE * HALF_LIFE / (HALF_LIFE + age as u64)
+}
+
+/// Scales one signal, so that its largest value is [`ONE`].
+fn normalize(all: &mut [Signals], signal: fn(&mut Signals) -> &mut u64) {
+    let most = all
+        .iter_mut()
+        .map(|it| *signal(it))
+        .max()
+        .unwrap_or(0)
+        .max(1);
+    all.iter_mut()
+        .map(signal)
+        .for_each(|it| *it = *it * ONE / most);
+}
+
+/// How often and how lately each file has changed.
+pub(super) fn activity(snapshot: &Snapshot) -> Result<Vec<u64>, Error> {
+    let mut all = vec![0; snapshot.files().len()];
+    for (age, change) in snapshot.changes()?.iter().enumerate() {
+        change
+            .files
+            .iter()
+            .for_each(|file| all[*file] += recency(4 * age));
+    }
+    let most = log2(ONE + 4 * all.iter().max().unwrap_or(&0)).max(1);
+    all.iter_mut()
+        .filter(|it| **it > 0)
+        .for_each(|it| *it = log2(ONE + 4 * *it) * ONE / most);
+    Ok(all)
+}
+
+/// A term of a question.
+pub(super) struct Term {
+    pub(super) text: String,
+    pub(super) rarity: u64,
+    /// The files that have it in their text or path, ascending.
+    pub(super) files: Vec<FileId>,
+}
+
+/// A word of a question that may be the name of a symbol.
+pub(super) struct Name {
+    pub(super) text: String,
+    /// Whether it is surely a name: a compound, or the whole question.
+    pub(super) is_certain: bool,
+    pub(super) definitions: Vec<FileId>,
+}
+
+/// What a snapshot knows about a question.
+pub(super) struct Evidence {
+    pub(super) terms: Vec<Term>,
+    pub(super) names: Vec<Name>,
+    /// For each file.
+    pub(super) signals: Vec<Signals>,
+    /// The largest share of the question that is in the subject of one earlier commit.
+    pub(super) precedent: u64,
+}
+
+/// The distinct words of a question, without stop words and the numbers of issues.
+fn content_words(question: &str) -> Vec<&str> {
+    let is_issue = |word: &str| {
+        word.bytes().all(|it| it.is_ascii_digit()) && question.contains(&format!("#{word}"))
+    };
+    let is_stop_word = |word: &str| {
+        STOP_WORDS
+            .split(' ')
+            .any(|it| it.eq_ignore_ascii_case(word))
+    };
+    let mut seen = BTreeSet::new();
+    let all: Vec<&str> = words::identifiers(question)
+        .filter(|it| seen.insert(*it))
+        .collect();
+    let kept: Vec<&str> = all
+        .iter()
+        .copied()
+        .filter(|it| !is_issue(it) && !is_stop_word(it))
+        .take(TERMS_MAX)
+        .collect();
+    if kept.is_empty() { all } else { kept }
+}
+
+impl Evidence {
+    pub(super) fn gather(snapshot: &Snapshot, question: &str) -> Result<Evidence, Error> {
+        let signals = activity(snapshot)?
+            .into_iter()
+            .map(|activity| Signals {
+                activity,
+                ..Signals::NONE
+            })
+            .collect();
+        let mut evidence = Evidence {
+            terms: Vec::new(),
+            names: Vec::new(),
+            signals,
+            precedent: 0,
+        };
+        let words = content_words(question);
+        let mut seen = BTreeSet::new();
+        let terms = words
+            .iter()
+            .flat_map(|it| words::terms(it))
+            .filter(|it| seen.insert(it.clone()));
+        evidence.add_terms(snapshot, terms.take(TERMS_MAX))?;
+        evidence.add_names(snapshot, &words)?;
+        evidence.add_history(snapshot)?;
+        Ok(evidence)
+    }
+
+    fn add_terms(
+        &mut self,
+        snapshot: &Snapshot,
+        terms: impl Iterator<Item = String>,
+    ) -> Result<(), Error> {
+        let files = snapshot.files();
+        let average =
+            files.iter().map(|it| u64::from(it.length)).sum::<u64>() / files.len().max(1) as u64;
+        let mut counts = vec![0_u32; files.len()];
+        for text in terms {
+            let in_paths = snapshot.postings(Field::Path, &text)?;
+            let mut having = Vec::new();
+            for (file, count) in snapshot
+                .postings(Field::Text, &text)?
+                .iter()
+                .chain(&in_paths)
+            {
+                having.extend((counts[*file] == 0).then_some(*file));
+                counts[*file] += count;
+            }
+            having.sort_unstable();
+            let weight = rarity(having.len(), files.len());
+            for file in &having {
+                let length = u64::from(files[*file].length) * ONE / average.max(1);
+                self.signals[*file].words +=
+                    weight * saturated(std::mem::take(&mut counts[*file]), length);
+                self.signals[*file].coverage += weight;
+            }
+            let in_path = rarity(in_paths.len(), files.len());
+            in_paths
+                .iter()
+                .for_each(|(file, _)| self.signals[*file].path += in_path);
+            let in_names = snapshot.postings(Field::Names, &text)?;
+            let in_name = rarity(in_names.len(), files.len());
+            in_names.iter().for_each(|(file, count)| {
+                self.signals[*file].names += in_name * saturated(*count, ONE)
+            });
+            self.terms.push(Term {
+                text,
+                rarity: weight,
+                files: having,
+            });
+        }
+        let total = self.terms.iter().map(|it| it.rarity).sum::<u64>().max(1);
+        self.signals
+            .iter_mut()
+            .for_each(|it| it.coverage = it.coverage * ONE / total);
+        normalize(&mut self.signals, |it| &mut it.words);
+        normalize(&mut self.signals, |it| &mut it.path);
+        normalize(&mut self.signals, |it| &mut it.names);
+        for (file, signals) in files
+            .iter()
+            .zip(&mut self.signals)
+            .filter(|it| it.1.path * 2 >= ONE)
+        {
+            let parts = words::terms(kinds::stem(&file.path));
+            let asked = parts
+                .iter()
+                .filter(|part| self.terms.iter().any(|it| it.text == **part))
+                .count();
+            signals.file_name =
+                ONE * (asked * asked) as u64 / (parts.len() * parts.len()).max(1) as u64;
+        }
+        Ok(())
+    }
+
+    fn add_names(&mut self, snapshot: &Snapshot, words: &[&str]) -> Result<(), Error> {
+        for word in words {
+            let is_certain = words::is_compound(word) || words.len() == 1;
+            let definitions = snapshot.definitions(word)?;
+            let share = if is_certain { 2 * ONE } else { ONE / 2 } / (definitions.len() as u64 + 1);
+            for file in &definitions {
+                self.signals[*file].defines = (self.signals[*file].defines + share).min(ONE);
+            }
+            self.names.push(Name {
+                text: (*word).to_owned(),
+                is_certain,
+                definitions,
+            });
+        }
+        Ok(())
+    }
+
+    fn add_history(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
+        let changes = snapshot.changes()?;
+        let mut having = vec![Vec::new(); self.terms.len()];
+        for (age, change) in changes.iter().enumerate() {
+            let asked = change
+                .terms
+                .split(' ')
+                .filter_map(|term| self.terms.iter().position(|it| it.text == term));
+            asked.for_each(|term| having[term].push(age));
+        }
+        let (mut shared, mut total) = (vec![0; changes.len()], 1);
+        for ages in &having {
+            let weight = rarity(ages.len(), changes.len());
+            ages.iter().for_each(|age| shared[*age] += weight);
+            total += weight;
+        }
+        for (age, change) in changes.iter().enumerate().filter(|it| shared[it.0] > 0) {
+            let share = shared[age] * ONE / total;
+            self.precedent = self.precedent.max(share);
+            let weight =
+                share * share * share * recency(age) / (ONE * (change.files.len() as u64 + 2));
+            change
+                .files
+                .iter()
+                .for_each(|file| self.signals[*file].history += weight);
+        }
+        self.signals
+            .iter_mut()
+            .for_each(|it| it.history = it.history.isqrt());
+        normalize(&mut self.signals, |it| &mut it.history);
+        Ok(())
+    }
+
+    /// The files that fit the question, best first.
+    pub(super) fn rank(
+        &mut self,
+        snapshot: &Snapshot,
+        weights: &Weights,
+    ) -> Result<Vec<(FileId, u32)>, Error> {
+        for (seed, _) in self.order(snapshot, weights).into_iter().take(SEEDS) {
+            for link in snapshot
+                .dependencies(seed)?
+                .into_iter()
+                .chain(snapshot.dependants(seed)?)
+            {
+                self.signals[link.file].neighbour += u64::from(link.weight).isqrt();
+            }
+        }
+        normalize(&mut self.signals, |it| &mut it.neighbour);
+        Ok(self.order(snapshot, weights))
+    }
+
+    fn order(&self, snapshot: &Snapshot, weights: &Weights) -> Vec<(FileId, u32)> {
+        let asks_for = |stems: &[&str]| {
+            self.terms
+                .iter()
+                .any(|it| stems.contains(&it.text.as_str()))
+        };
+        let [test, document, other, generated] = weights.roles;
+        let test = if asks_for(&["test"]) { ONE } else { test };
+        let document = if asks_for(&["doc", "document", "readm", "guid", "manual"]) {
+            ONE
+        } else {
+            document
+        };
+        let mut ranked = Vec::new();
+        for (file, signals) in self
+            .signals
+            .iter()
+            .enumerate()
+            .filter(|it| it.1.words + it.1.history > 0)
+        {
+            let factor = match snapshot.files()[file].role {
+                Role::Code => ONE,
+                Role::Test => test,
+                Role::Document => document,
+                Role::Other => other,
+                Role::Generated => generated,
+            };
+            ranked.push((
+                file,
+                narrow(mix(&signals.values(), &weights.seek.values()) * factor / ONE),
+            ));
+        }
+        best_first(ranked)
+    }
+}
+
+pub(super) fn best_first(mut ranked: Vec<(FileId, u32)>) -> Vec<(FileId, u32)> {
+    ranked.retain(|it| it.1 > 0);
+    ranked.sort_unstable_by_key(|it| (Reverse(it.1), it.0));
+    ranked
+}
+
+impl View<'_> {
+    /// All files that fit the words, best first, with their scores. With [`Weights::MIXED`] this is the order of `seek`.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn ranking(&self, words: &str, weights: &Weights) -> Result<Vec<(FileId, u32)>, Error> {
+        Evidence::gather(self.snapshot, words)?.rank(self.snapshot, weights)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_integer_logarithm_is_within_two_thousandths() {
+        for (number, exact) in [
+            (1_000, 0),
+            (1_500, 585),
+            (2_000, 1_000),
+            (10_000, 3_322),
+            (1_000_000_000, 19_932),
+        ] {
+            assert!(log2(number).abs_diff(exact) <= 2, "{number}");
+        }
+    }
+}

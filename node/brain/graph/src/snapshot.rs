@@ -1,0 +1,391 @@
+//! Everything that the brain knows of one commit. A snapshot never changes.
+//!
+//! | pages | hold |
+//! |---|---|
+//! | 1 | the commit and its files |
+//! | 2 | the latest commits: as git has them, and as queries need them |
+//! | `SEGMENTS` × `BUCKETS` | the word index |
+//! | 1 for each file | its [`Content`] |
+//! | 1 for `LINK_GROUP` files | their references to each other |
+//!
+//! A file's path chooses its segment. So a commit that changes one file builds one segment again.
+
+use std::borrow::Cow;
+use std::path::Path;
+use std::sync::OnceLock;
+
+use minicbor::{Decode, Decoder, Encode};
+use redlatch_brain_model::{Extraction, Extractor, Outcome};
+
+use crate::error::Error;
+use crate::git::ObjectId;
+use crate::kinds::Role;
+use crate::pages::Pages;
+use crate::words;
+
+pub(crate) const SEGMENTS: usize = 32;
+pub(crate) const BUCKETS: usize = 32;
+pub(crate) const LINK_GROUP: usize = 16;
+pub(crate) const COMMITS_PAGE: usize = 1;
+const CHANGES_PAGE: usize = 2;
+pub(crate) const FIRST_INDEX_PAGE: usize = 3;
+pub(crate) const FIRST_FILE_PAGE: usize = FIRST_INDEX_PAGE + SEGMENTS * BUCKETS;
+
+/// The position of a file in [`Snapshot::files`].
+pub type FileId = usize;
+
+/// A file of the commit.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct File {
+    /// Its path.
+    #[n(0)]
+    pub path: String,
+    /// Its content.
+    #[n(1)]
+    pub blob: ObjectId,
+    /// How much of it was read.
+    #[n(2)]
+    pub outcome: Outcome,
+    /// Its purpose.
+    #[n(3)]
+    pub role: Role,
+    /// The number of its terms.
+    #[n(4)]
+    pub(crate) length: u32,
+    #[n(5)]
+    pub(crate) segment: usize,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct Head {
+    #[n(0)]
+    pub(crate) commit: ObjectId,
+    /// The patterns of the permitted paths.
+    #[n(1)]
+    pub(crate) patterns: Vec<String>,
+    #[n(2)]
+    pub(crate) is_shallow: bool,
+    /// One path for each extension, with its provider.
+    #[n(3)]
+    pub(crate) providers: Vec<(String, String)>,
+    #[n(4)]
+    pub(crate) files: Vec<File>,
+}
+
+/// What a provider has read from a blob. The lists have one item a line, so an ingest reads them without copying.
+#[derive(Encode, Decode)]
+pub(crate) struct Content<'a> {
+    #[b(0)]
+    pub(crate) provider: &'a str,
+    /// Keys of the word index, each with a blank and its count.
+    #[b(1)]
+    pub(crate) keys: &'a str,
+    #[b(2)]
+    pub(crate) defines: &'a str,
+    #[b(3)]
+    pub(crate) uses: &'a str,
+    #[b(4)]
+    pub(crate) imports: &'a str,
+    /// Links and paths that a document cites. Cited symbols are in `uses`.
+    #[b(5)]
+    pub(crate) cites: &'a str,
+    #[cbor(b(6), with = "minicbor::bytes")]
+    pub(crate) extraction: &'a [u8],
+}
+
+/// The parts of the word index.
+#[derive(Clone, Copy)]
+pub(crate) enum Field {
+    /// Terms of the text.
+    Text,
+    /// Terms of the path.
+    Path,
+    /// Terms of the names that the file defines.
+    Names,
+    /// The names that it defines, folded.
+    Defines,
+    /// The names that it uses.
+    Uses,
+}
+
+impl Field {
+    pub(crate) fn prefix(self) -> &'static str {
+        match self {
+            Field::Text => "",
+            Field::Path => "/",
+            Field::Names => "#",
+            Field::Defines => "=",
+            Field::Uses => ">",
+        }
+    }
+}
+
+/// An earlier commit that has changed a few files.
+#[derive(Clone, Debug, Encode, Decode)]
+pub struct Change {
+    /// The terms of its subject, sorted, with blanks between them.
+    #[n(0)]
+    pub(crate) terms: String,
+    /// Those of its files that still exist.
+    #[n(1)]
+    pub files: Vec<FileId>,
+}
+
+/// A reference between two files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Link {
+    /// The other file.
+    #[n(0)]
+    pub file: FileId,
+    /// Grows with the number of names that are used.
+    #[n(1)]
+    pub weight: u32,
+    /// Whether an import, a package or a cited path confirms it. Otherwise only a name matches.
+    #[n(2)]
+    pub is_certain: bool,
+}
+
+#[derive(Clone, Default, Encode, Decode)]
+pub(crate) struct Links {
+    #[n(0)]
+    pub(crate) dependencies: Vec<Link>,
+    #[n(1)]
+    pub(crate) dependants: Vec<Link>,
+}
+
+/// FNV-1a, which is the same on every machine.
+pub(crate) fn slot(text: &str, slots: usize) -> usize {
+    let hash = text.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
+        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    });
+    (hash >> 8) as usize % slots
+}
+
+/// The files of each segment.
+pub(crate) fn segments(files: &[File]) -> Vec<Vec<FileId>> {
+    let mut segments = vec![Vec::new(); SEGMENTS];
+    for (id, file) in files.iter().enumerate() {
+        segments[file.segment % SEGMENTS].push(id);
+    }
+    segments
+}
+
+/// Files, symbols, references, words and history of one commit.
+pub struct Snapshot {
+    pub(crate) pages: Pages,
+    pub(crate) head: Head,
+    pub(crate) segments: Vec<Vec<FileId>>,
+    changes: OnceLock<Vec<Change>>,
+}
+
+impl Snapshot {
+    pub(crate) fn of_pages(pages: Pages) -> Result<Snapshot, Error> {
+        let head: Head = minicbor::decode(&pages.read(0)?)?;
+        Ok(Snapshot {
+            segments: segments(&head.files),
+            pages,
+            head,
+            changes: OnceLock::new(),
+        })
+    }
+
+    /// Opens a file with the [`Snapshot::bytes`] of a snapshot. Queries read only the parts that they need.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`], [`Error::Io`].
+    pub fn open(path: &Path) -> Result<Snapshot, Error> {
+        Snapshot::of_pages(Pages::of_file(
+            std::fs::File::open(path).map_err(Error::io("open the snapshot"))?,
+        )?)
+    }
+
+    /// The whole snapshot, for a file.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn bytes(&self) -> Result<Cow<'_, [u8]>, Error> {
+        self.pages.bytes()
+    }
+
+    /// Compares every page with its digest.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`], [`Error::Io`].
+    pub fn verify(&self) -> Result<(), Error> {
+        (0..self.pages.count()).try_for_each(|page| self.pages.read(page).map(drop))
+    }
+
+    /// The commit.
+    pub fn commit(&self) -> ObjectId {
+        self.head.commit
+    }
+
+    /// SHA-256 over everything in the snapshot, in hex.
+    pub fn digest(&self) -> String {
+        self.pages.digest()
+    }
+
+    /// The patterns of the paths that its ingest has permitted.
+    pub fn patterns(&self) -> &[String] {
+        &self.head.patterns
+    }
+
+    /// Whether the clone lacked some of the commits that a snapshot reads.
+    pub fn is_shallow(&self) -> bool {
+        self.head.is_shallow
+    }
+
+    /// Whether `extractor` still has the providers that have read the files.
+    pub fn has_providers_of(&self, extractor: &dyn Extractor) -> bool {
+        self.head
+            .providers
+            .iter()
+            .all(|(path, provider)| extractor.provider(path) == provider)
+    }
+
+    /// All permitted files, sorted by path.
+    pub fn files(&self) -> &[File] {
+        &self.head.files
+    }
+
+    /// The file with this path.
+    pub fn find(&self, path: &str) -> Option<FileId> {
+        self.files()
+            .binary_search_by(|it| it.path.as_str().cmp(path))
+            .ok()
+    }
+
+    /// The name and version of the provider that has read a file.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn provider(&self, file: FileId) -> Result<String, Error> {
+        Ok(
+            minicbor::decode::<Content<'_>>(&self.pages.read(FIRST_FILE_PAGE + file)?)?
+                .provider
+                .to_owned(),
+        )
+    }
+
+    /// What the provider has read from a file.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn extraction(&self, file: FileId) -> Result<Extraction, Error> {
+        let page = self.pages.read(FIRST_FILE_PAGE + file)?;
+        Ok(minicbor::decode(
+            minicbor::decode::<Content<'_>>(&page)?.extraction,
+        )?)
+    }
+
+    /// The source files that define `name`, in any letter case and with any underscores.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn definitions(&self, name: &str) -> Result<Vec<FileId>, Error> {
+        self.files_with(Field::Defines, &words::fold(name))
+    }
+
+    /// The files that use or cite exactly this name.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn users(&self, name: &str) -> Result<Vec<FileId>, Error> {
+        self.files_with(Field::Uses, name)
+    }
+
+    /// The files whose text has `word`, in any spelling with the same terms.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn mentions(&self, word: &str) -> Result<Vec<FileId>, Error> {
+        self.files_with(Field::Text, &words::terms(word).pop().unwrap_or_default())
+    }
+
+    fn files_with(&self, field: Field, term: &str) -> Result<Vec<FileId>, Error> {
+        Ok(self
+            .postings(field, term)?
+            .into_iter()
+            .map(|it| it.0)
+            .collect())
+    }
+
+    /// The files that have a term, each with its count, sorted by file.
+    pub(crate) fn postings(&self, field: Field, term: &str) -> Result<Vec<(FileId, u32)>, Error> {
+        let key = format!("{}{term}", field.prefix());
+        let mut found = Vec::new();
+        for (segment, files) in self.segments.iter().enumerate() {
+            let page = self
+                .pages
+                .read(FIRST_INDEX_PAGE + segment * BUCKETS + slot(&key, BUCKETS))?;
+            let mut bucket = Decoder::new(&page);
+            while bucket.position() < page.len() {
+                let (other, postings) = (bucket.bytes()?, bucket.bytes()?);
+                if other < key.as_bytes() {
+                    continue;
+                }
+                let mut reader = Decoder::new(postings);
+                while other == key.as_bytes() && reader.position() < postings.len() {
+                    let file = files.get(reader.u32()? as usize).ok_or(Error::Corrupt)?;
+                    found.push((*file, reader.u32()?));
+                }
+                break;
+            }
+        }
+        found.sort_unstable();
+        Ok(found)
+    }
+
+    fn links(&self, file: FileId) -> Result<Links, Error> {
+        let page = self
+            .pages
+            .read(FIRST_FILE_PAGE + self.files().len() + file / LINK_GROUP)?;
+        let group: Vec<Links> = minicbor::decode(&page)?;
+        group
+            .into_iter()
+            .nth(file % LINK_GROUP)
+            .ok_or(Error::Corrupt)
+    }
+
+    /// The files that a file uses or cites.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn dependencies(&self, file: FileId) -> Result<Vec<Link>, Error> {
+        Ok(self.links(file)?.dependencies)
+    }
+
+    /// The files that use or cite a file.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn dependants(&self, file: FileId) -> Result<Vec<Link>, Error> {
+        Ok(self.links(file)?.dependants)
+    }
+
+    /// The latest commits that have changed a few files, newest first.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn changes(&self) -> Result<&[Change], Error> {
+        if let Some(changes) = self.changes.get() {
+            return Ok(changes);
+        }
+        let changes = minicbor::decode(&self.pages.read(CHANGES_PAGE)?)?;
+        Ok(self.changes.get_or_init(|| changes))
+    }
+
+    /// The files that have changed together with a file, each with the number of commits, sorted by file.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`].
+    pub fn co_changes(&self, file: FileId) -> Result<Vec<(FileId, u32)>, Error> {
+        let mut counts = std::collections::BTreeMap::new();
+        for change in self.changes()?.iter().filter(|it| it.files.contains(&file)) {
+            for other in change.files.iter().filter(|it| **it != file) {
+                *counts.entry(*other).or_default() += 1;
+            }
+        }
+        Ok(counts.into_iter().collect())
+    }
+}

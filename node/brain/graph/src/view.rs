@@ -1,0 +1,395 @@
+//! A snapshot with its repository: what a query reads, and how it names places.
+
+use redlatch_brain_model::{
+    Anchor, Answer, Extractor, Hit, HitKind, Limit, LimitKind, Lines, Outcome, Symbol, Verdict,
+};
+use sha2::{Digest, Sha256};
+
+use crate::error::Error;
+use crate::git::{Blob, Repository};
+use crate::kinds::{self, Role};
+use crate::snapshot::{FileId, Snapshot};
+use crate::words;
+
+/// The most bytes of the words of a question, and of an anchor.
+pub const QUESTION_BYTES_MAX: usize = 8_192;
+
+/// What one answer comes from.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    /// Has the files' contents.
+    pub repository: &'a Repository,
+    /// The snapshot.
+    pub snapshot: &'a Snapshot,
+    /// The number of ingests up to this snapshot.
+    pub generation: u64,
+    /// Reads the old versions of changed files.
+    pub extractor: &'a dyn Extractor,
+}
+
+/// A file, or a part of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Place {
+    /// The file.
+    pub file: FileId,
+    /// The part. `None` is the whole file.
+    pub lines: Option<Lines>,
+    /// The name of the symbol or section in these lines.
+    pub name: Option<String>,
+}
+
+impl Place {
+    /// A whole file.
+    pub fn whole(file: FileId) -> Place {
+        Place {
+            file,
+            lines: None,
+            name: None,
+        }
+    }
+
+    pub(crate) fn of(file: FileId, symbol: &Symbol) -> Place {
+        Place {
+            file,
+            lines: Some(symbol.lines),
+            name: Some(symbol.name.clone()),
+        }
+    }
+}
+
+/// The text of a file's bytes, without a byte-order mark.
+pub fn text_of(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)).into_owned()
+}
+
+/// Some lines of a text, without their ends.
+pub fn lines_of(text: &str, lines: Lines) -> impl Iterator<Item = &str> {
+    text.lines()
+        .take(lines.last as usize)
+        .skip(lines.first.saturating_sub(1) as usize)
+}
+
+/// The digest of an anchor: SHA-256 of the lines, each with a line feed.
+pub fn digest_of(text: &str, lines: Lines) -> String {
+    let hash = lines_of(text, lines).fold(Sha256::new(), |hash, line| {
+        hash.chain_update(line).chain_update("\n")
+    });
+    hex::encode(hash.finalize())
+}
+
+pub(crate) fn all_lines(text: &str) -> Lines {
+    Lines {
+        first: 1,
+        last: u32::try_from(text.lines().count())
+            .unwrap_or(u32::MAX)
+            .max(1),
+    }
+}
+
+pub(crate) fn check_question(text: &str) -> Result<(), Error> {
+    match text.trim().len() {
+        0 => Err(Error::Invalid("the question is empty".to_owned())),
+        bytes if bytes > QUESTION_BYTES_MAX => Err(Error::Invalid(format!(
+            "the question has {bytes} bytes, and at most {QUESTION_BYTES_MAX} are allowed"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// A number of a request, or its default.
+pub(crate) fn bounded(
+    name: &str,
+    number: Option<u32>,
+    default: u32,
+    most: u32,
+) -> Result<usize, Error> {
+    match number.unwrap_or(default) {
+        number if (1..=most).contains(&number) => Ok(number as usize),
+        _ => Err(Error::Invalid(format!("the {name} must be 1 to {most}"))),
+    }
+}
+
+/// `1 file`, `2 files`.
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// The first three items, and how many more there are.
+pub(crate) fn some_of<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
+    let mut items = items.into_iter();
+    let first = Vec::from_iter(items.by_ref().take(3)).join(", ");
+    match items.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}
+
+impl View<'_> {
+    /// The path of a file.
+    pub fn path(&self, file: FileId) -> &str {
+        &self.snapshot.files()[file].path
+    }
+
+    /// The text of a file. It is empty if the file was not read.
+    ///
+    /// # Errors
+    /// If git or the snapshot cannot be read.
+    pub fn text(&self, file: FileId) -> Result<String, Error> {
+        let entry = &self.snapshot.files()[file];
+        if !entry.outcome.is_read() {
+            return Ok(String::new());
+        }
+        if let Some(text) = self.snapshot.extraction(file)?.text {
+            return Ok(text);
+        }
+        match self.repository.read(entry.blob)? {
+            Blob::Bytes(bytes) => Ok(text_of(&bytes)),
+            Blob::TooLarge | Blob::Missing => Err(Error::Git {
+                command: "cat-file".to_owned(),
+                cause: format!("the clone has lost {}", entry.path),
+            }),
+        }
+    }
+
+    /// An answer without hits, with the limits of the snapshot.
+    pub fn answer(&self, verdict: Verdict, reason: impl Into<String>) -> Answer {
+        let mut limits = Vec::new();
+        let mut unread: Vec<_> = self
+            .snapshot
+            .files()
+            .iter()
+            .filter(|it| !it.outcome.is_read())
+            .collect();
+        if !unread.is_empty() {
+            unread.sort_by_key(|it| (it.role != Role::Code, it.outcome != Outcome::Failed));
+            let text = format!(
+                "{} not read: {}",
+                counted(unread.len(), "file"),
+                some_of(unread.iter().map(|it| it.path.as_str()))
+            );
+            limits.push(Limit {
+                kind: LimitKind::UnreadFiles,
+                text,
+            });
+        }
+        if self.snapshot.is_shallow() {
+            let text =
+                "the clone is shallow, so history counts for less: run `git fetch --unshallow`"
+                    .to_owned();
+            limits.push(Limit {
+                kind: LimitKind::ShallowHistory,
+                text,
+            });
+        }
+        Answer {
+            verdict,
+            reason: reason.into(),
+            commit: self.snapshot.commit().to_string(),
+            snapshot: self.snapshot.digest(),
+            generation: self.generation,
+            limits,
+            ..Answer::default()
+        }
+    }
+
+    /// The one place that `spec` names: a path, `PATH:FIRST-LAST`, `PATH:SYMBOL` or a symbol.
+    ///
+    /// # Errors
+    /// [`Error::NoAnchor`] if it names nothing, or places in several files.
+    pub fn anchor(&self, spec: &str) -> Result<Anchor, Error> {
+        let places = self.places(spec)?;
+        match places.first() {
+            Some(place) if places.iter().all(|it| it.file == place.file) => {
+                Ok(self.anchor_in(place, &self.text(place.file)?))
+            }
+            Some(_) => Err(Error::NoAnchor(self.ambiguity(spec, &places))),
+            None => Err(Error::NoAnchor(self.unknown(spec))),
+        }
+    }
+
+    pub(crate) fn unknown(&self, spec: &str) -> String {
+        format!(
+            "commit {:.12} has no file or symbol {spec}",
+            self.snapshot.commit().to_string()
+        )
+    }
+
+    pub(crate) fn ambiguity(&self, spec: &str, places: &[Place]) -> String {
+        let mut paths: Vec<&str> = places.iter().map(|it| self.path(it.file)).collect();
+        paths.dedup();
+        format!(
+            "{spec} is in {}: {}",
+            counted(paths.len(), "file"),
+            some_of(paths)
+        )
+    }
+
+    /// The anchor of a place, whose file has this text.
+    pub fn anchor_in(&self, place: &Place, text: &str) -> Anchor {
+        let file = &self.snapshot.files()[place.file];
+        let lines = place.lines.unwrap_or_else(|| all_lines(text));
+        // A file without text must still get another digest when it changes.
+        let digest = if file.outcome.is_read() {
+            digest_of(text, lines)
+        } else {
+            hex::encode(Sha256::digest(file.blob.to_string()))
+        };
+        Anchor {
+            commit: self.snapshot.commit().to_string(),
+            path: file.path.clone(),
+            lines,
+            digest,
+        }
+    }
+
+    pub(crate) fn hit(&self, kind: HitKind, place: &Place, text: &str, reason: String) -> Hit {
+        Hit {
+            kind,
+            anchor: self.anchor_in(place, text),
+            name: place.name.clone(),
+            score: 0,
+            reason,
+            hops: None,
+            data: None,
+        }
+    }
+
+    /// Every place that `spec` can mean, sorted by file.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for an empty or long `spec`, and for lines that the file lacks.
+    pub fn places(&self, spec: &str) -> Result<Vec<Place>, Error> {
+        check_question(spec)?;
+        let spec = spec.trim();
+        let files = self.files_named(spec);
+        if !files.is_empty() {
+            return Ok(files.into_iter().map(Place::whole).collect());
+        }
+        let in_file = spec
+            .split_once(':')
+            .map(|(path, part)| (self.files_named(path), part.trim_start_matches(':')));
+        let (files, part) = match in_file.filter(|it| !it.0.is_empty()) {
+            Some(named) => named,
+            None => (
+                self.snapshot
+                    .definitions(words::identifiers(spec).last().unwrap_or_default())?,
+                spec,
+            ),
+        };
+        let mut places = Vec::new();
+        for file in files {
+            match parse_lines(part) {
+                Some(lines) => places.push(self.lines_in(file, lines)?),
+                None => places.extend(self.symbols_in(file, part)?),
+            }
+        }
+        // Letter case decides only between symbols that differ in nothing else.
+        let is_exact = |it: &Place| it.name.as_deref().is_some_and(|name| part.ends_with(name));
+        if places.iter().any(is_exact) {
+            places.retain(is_exact);
+        }
+        Ok(self.narrowed(places, part))
+    }
+
+    /// The file with this path, or else those whose paths end with it, in any letter case.
+    fn files_named(&self, path: &str) -> Vec<FileId> {
+        if let Some(file) = self.snapshot.find(path) {
+            return vec![file];
+        }
+        let Some(path) = kinds::join("", &path.replace('\\', "/")).filter(|it| !it.is_empty())
+        else {
+            return Vec::new();
+        };
+        if let Some(file) = self.snapshot.find(&path) {
+            return vec![file];
+        }
+        // A plain word is more often a symbol than a file.
+        let is_path = path.contains(['.', '/']);
+        let ends_with_path = |other: &str| {
+            let split = other
+                .len()
+                .checked_sub(path.len())
+                .and_then(|at| other.split_at_checked(at));
+            split.is_some_and(|(start, end)| {
+                end.eq_ignore_ascii_case(&path) && (start.is_empty() || start.ends_with('/'))
+            })
+        };
+        (0..self.snapshot.files().len())
+            .filter(|it| is_path && ends_with_path(self.path(*it)))
+            .collect()
+    }
+
+    fn lines_in(&self, file: FileId, lines: Lines) -> Result<Place, Error> {
+        let last = all_lines(&self.text(file)?).last;
+        if lines.first == 0 || lines.first > lines.last.min(last) {
+            return Err(Error::Invalid(format!(
+                "{} has the lines 1 to {last}, and not {} to {}",
+                self.path(file),
+                lines.first,
+                lines.last
+            )));
+        }
+        Ok(Place {
+            file,
+            lines: Some(Lines {
+                last: lines.last.min(last),
+                ..lines
+            }),
+            name: None,
+        })
+    }
+
+    /// The symbols with this name. For `Outer.name`, those inside `Outer` if there are any.
+    fn symbols_in(&self, file: FileId, name: &str) -> Result<Vec<Place>, Error> {
+        let symbols = self.snapshot.extraction(file)?.symbols;
+        let parts: Vec<&str> = words::identifiers(name).collect();
+        let (whole, last) = (
+            words::fold(name),
+            parts
+                .last()
+                .filter(|_| !name.contains([' ', '/']))
+                .map(|it| words::fold(it)),
+        );
+        let mut found: Vec<&Symbol> = symbols
+            .iter()
+            .filter(|it| [Some(&whole), last.as_ref()].contains(&Some(&words::fold(&it.name))))
+            .collect();
+        let outer = parts.iter().rev().nth(1);
+        let is_inside = |it: &&Symbol| {
+            symbols.iter().any(|other| {
+                Some(&other.name.as_str()) == outer && other.lines.contains(it.lines.first)
+            })
+        };
+        if found.iter().any(is_inside) {
+            found.retain(is_inside);
+        }
+        Ok(found.into_iter().map(|it| Place::of(file, it)).collect())
+    }
+
+    /// For `Outer::name`, keeps the places whose file defines `Outer` or is named after it.
+    fn narrowed(&self, mut places: Vec<Place>, name: &str) -> Vec<Place> {
+        let parts: Vec<&str> = words::identifiers(name).collect();
+        let Some(outer) = parts.iter().rev().nth(1) else {
+            return places;
+        };
+        let defining = self.snapshot.definitions(outer).unwrap_or_default();
+        let is_meant = |it: &Place| {
+            defining.contains(&it.file)
+                || words::identifiers(self.path(it.file))
+                    .any(|part| words::fold(part) == words::fold(outer))
+        };
+        if places.iter().any(is_meant) {
+            places.retain(is_meant);
+        }
+        places
+    }
+}
+
+/// `7` or `7-12`.
+fn parse_lines(text: &str) -> Option<Lines> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    Some(Lines {
+        first: first.parse().ok()?,
+        last: last.parse().ok()?,
+    })
+}
