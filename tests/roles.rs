@@ -188,18 +188,15 @@ fn probe_peer_calls(caller: &Caller, listener: &str, sender: u64) -> [Access; PE
     })
 }
 
-/// Returns a caller for each role. `init` does not issue a certificate for a runner, so the test
-/// does.
+/// Returns a caller for each role. `init` does not issue a certificate for a runner or a brain, so
+/// the test does.
 fn every_role(cluster: &Cluster) -> Vec<(Role, Caller)> {
     let authority = Authority::of(&cluster.organism_folder());
     let organism = cluster.genesis().organism_id();
-    let runner = authority.issue(
-        organism,
-        Role::Runner,
-        "ci",
-        &cluster.folder().process("runner"),
-        &authority,
-    );
+    let issued = |role: Role| {
+        let folder = cluster.folder().process(role.as_str());
+        authority.issue(organism, role, "ci", &folder, &authority)
+    };
     Role::ALL
         .into_iter()
         .map(|role| {
@@ -211,7 +208,7 @@ fn every_role(cluster: &Cluster) -> Vec<(Role, Caller)> {
                 Role::Client => "clients/agent",
                 Role::Gate => "clients/gate",
                 Role::Operator => "clients/operator",
-                Role::Runner => return (role, Caller::with(cluster, &runner)),
+                Role::Runner | Role::Brain => return (role, Caller::with(cluster, &issued(role))),
             };
             (role, Caller::of(cluster, folder))
         })
@@ -220,47 +217,47 @@ fn every_role(cluster: &Cluster) -> Vec<(Role, Caller)> {
 
 /// The commands that each role may submit. The rows are the kinds of commands, in the order of
 /// their wire numbers. The columns are the roles, in the order of `Role::ALL`: node, verifier,
-/// sentinel, actuator, client, gate, operator, runner.
+/// sentinel, actuator, client, gate, operator, runner, brain.
 const SUBMITS: [(&str, &str); 32] = [
-    ("bootstrap", "........"),
-    ("tick", "........"),
-    ("activate quorum key", ".x......"),
-    ("freeze intent", "....x.x."),
-    ("authorize", "........"),
-    ("prepare", "........"),
-    ("commit", "........"),
-    ("abort", "........"),
-    ("withdraw", "....x.x."),
-    ("claim effect", ".....x.."),
-    ("report outcome", ".....x.."),
-    ("latch red", "..x....."),
-    ("store safety intent", "...x...."),
-    ("prepare safety", "...x...."),
-    ("claim safety", "...x...."),
-    ("finish safety", "...x...."),
-    ("acknowledge outbox", "..x....."),
-    ("checkpoint", "......x."),
-    ("open challenge", "....x.x."),
-    ("authorize human", "........"),
-    ("authorize policy", "........"),
-    ("activate", "........"),
-    ("root act", "......x."),
-    ("raise feature level", "......x."),
-    ("rejoin", "........"),
-    ("prove stop path", "...x...."),
-    ("count boot", ".x......"),
-    ("record approval", "........"),
-    ("record decline", "........"),
-    ("mission", "....x.x."),
-    ("verify mission", ".......x"),
-    ("answer mission", "....x.x."),
+    ("bootstrap", "........."),
+    ("tick", "........."),
+    ("activate quorum key", ".x......."),
+    ("freeze intent", "....x.x.."),
+    ("authorize", "........."),
+    ("prepare", "........."),
+    ("commit", "........."),
+    ("abort", "........."),
+    ("withdraw", "....x.x.."),
+    ("claim effect", ".....x..."),
+    ("report outcome", ".....x..."),
+    ("latch red", "..x......"),
+    ("store safety intent", "...x....."),
+    ("prepare safety", "...x....."),
+    ("claim safety", "...x....."),
+    ("finish safety", "...x....."),
+    ("acknowledge outbox", "..x......"),
+    ("checkpoint", "......x.."),
+    ("open challenge", "....x.x.."),
+    ("authorize human", "........."),
+    ("authorize policy", "........."),
+    ("activate", "........."),
+    ("root act", "......x.."),
+    ("raise feature level", "......x.."),
+    ("rejoin", "........."),
+    ("prove stop path", "...x....."),
+    ("count boot", ".x......."),
+    ("record approval", "........."),
+    ("record decline", "........."),
+    ("mission", "....x.x.."),
+    ("verify mission", ".......x."),
+    ("answer mission", "....x.x.."),
 ];
 
 /// Methods that only some roles may call, with the same columns.
 const RESTRICTED_CALLS: [(&str, &str); 3] = [
-    ("support", "....x.x."),
-    ("feature", "......x."),
-    ("begin", "......x."),
+    ("support", "....x.x.."),
+    ("feature", "......x.."),
+    ("begin", "......x.."),
 ];
 
 fn restricted_calls(caller: &Caller) -> [Access; RESTRICTED_CALLS.len()] {

@@ -66,7 +66,7 @@ pub const fn allowed_commands(role: Role) -> &'static [CommandKind] {
             CommandKind::ReportCheck,
             CommandKind::Evidence,
         ],
-        Role::Node => &[],
+        Role::Node | Role::Brain => &[],
     }
 }
 
@@ -76,7 +76,7 @@ pub fn may_send(role: Role, kind: CommandKind) -> bool {
 }
 
 /// Roles that may connect to the client listener. Nodes have a separate listener.
-pub const CLIENT_LISTENER_ROLES: [Role; 7] = [
+pub const CLIENT_LISTENER_ROLES: [Role; 8] = [
     Role::Verifier,
     Role::Sentinel,
     Role::Actuator,
@@ -84,6 +84,7 @@ pub const CLIENT_LISTENER_ROLES: [Role; 7] = [
     Role::Gate,
     Role::Operator,
     Role::Runner,
+    Role::Brain,
 ];
 
 #[cfg(test)]
@@ -98,45 +99,45 @@ mod tests {
     use super::*;
 
     /// One row per kind, one column per role in the order of `Role::ALL`:
-    /// node, verifier, sentinel, actuator, client, gate, operator, runner.
+    /// node, verifier, sentinel, actuator, client, gate, operator, runner, brain.
     const EXPECTED: [(CommandKind, &str); 37] = [
-        (CommandKind::Bootstrap, "........"),
-        (CommandKind::Tick, "........"),
-        (CommandKind::ActivateQuorumKey, ".x......"),
-        (CommandKind::FreezeIntent, "....x.x."),
-        (CommandKind::Authorize, "........"),
-        (CommandKind::Prepare, "........"),
-        (CommandKind::Commit, "........"),
-        (CommandKind::Abort, "........"),
-        (CommandKind::Withdraw, "....x.x."),
-        (CommandKind::ClaimEffect, ".....x.."),
-        (CommandKind::ReportOutcome, ".....x.."),
-        (CommandKind::LatchRed, "..x....."),
-        (CommandKind::StoreSafetyIntent, "...x...."),
-        (CommandKind::PrepareSafety, "...x...."),
-        (CommandKind::ClaimSafety, "...x...."),
-        (CommandKind::FinishSafety, "...x...."),
-        (CommandKind::AcknowledgeOutbox, "..x....."),
-        (CommandKind::Checkpoint, "......x."),
-        (CommandKind::OpenChallenge, "....x.x."),
-        (CommandKind::AuthorizeHuman, "........"),
-        (CommandKind::AuthorizePolicy, "........"),
-        (CommandKind::Activate, "........"),
-        (CommandKind::RootAct, "......x."),
-        (CommandKind::RaiseFeatureLevel, "......x."),
-        (CommandKind::Rejoin, "........"),
-        (CommandKind::ProveStopPath, "...x...."),
-        (CommandKind::CountBoot, ".x......"),
-        (CommandKind::RecordApproval, "........"),
-        (CommandKind::RecordDecline, "........"),
-        (CommandKind::Mission, "....x.x."),
-        (CommandKind::VerifyMission, ".......x"),
-        (CommandKind::AnswerMission, "....x.x."),
-        (CommandKind::AdvanceRoster, "........"),
-        (CommandKind::RequestCheck, "....x.x."),
-        (CommandKind::ReportCheck, ".......x"),
-        (CommandKind::ReportGate, ".....x.."),
-        (CommandKind::Evidence, "....x.xx"),
+        (CommandKind::Bootstrap, "........."),
+        (CommandKind::Tick, "........."),
+        (CommandKind::ActivateQuorumKey, ".x......."),
+        (CommandKind::FreezeIntent, "....x.x.."),
+        (CommandKind::Authorize, "........."),
+        (CommandKind::Prepare, "........."),
+        (CommandKind::Commit, "........."),
+        (CommandKind::Abort, "........."),
+        (CommandKind::Withdraw, "....x.x.."),
+        (CommandKind::ClaimEffect, ".....x..."),
+        (CommandKind::ReportOutcome, ".....x..."),
+        (CommandKind::LatchRed, "..x......"),
+        (CommandKind::StoreSafetyIntent, "...x....."),
+        (CommandKind::PrepareSafety, "...x....."),
+        (CommandKind::ClaimSafety, "...x....."),
+        (CommandKind::FinishSafety, "...x....."),
+        (CommandKind::AcknowledgeOutbox, "..x......"),
+        (CommandKind::Checkpoint, "......x.."),
+        (CommandKind::OpenChallenge, "....x.x.."),
+        (CommandKind::AuthorizeHuman, "........."),
+        (CommandKind::AuthorizePolicy, "........."),
+        (CommandKind::Activate, "........."),
+        (CommandKind::RootAct, "......x.."),
+        (CommandKind::RaiseFeatureLevel, "......x.."),
+        (CommandKind::Rejoin, "........."),
+        (CommandKind::ProveStopPath, "...x....."),
+        (CommandKind::CountBoot, ".x......."),
+        (CommandKind::RecordApproval, "........."),
+        (CommandKind::RecordDecline, "........."),
+        (CommandKind::Mission, "....x.x.."),
+        (CommandKind::VerifyMission, ".......x."),
+        (CommandKind::AnswerMission, "....x.x.."),
+        (CommandKind::AdvanceRoster, "........."),
+        (CommandKind::RequestCheck, "....x.x.."),
+        (CommandKind::ReportCheck, ".......x."),
+        (CommandKind::ReportGate, ".....x..."),
+        (CommandKind::Evidence, "....x.xx."),
     ];
 
     #[test]
@@ -149,7 +150,7 @@ mod tests {
                 cells += 1;
             }
         }
-        assert_eq!(cells, CommandKind::ALL.len() * 8);
+        assert_eq!(cells, CommandKind::ALL.len() * 9);
     }
 
     #[test]

@@ -62,6 +62,22 @@ enum Kind {
         #[arg(long)]
         submodules: bool,
     },
+    /// Decide which paths of a repository the brain's service reads and shows. The list replaces the present one.
+    Brain {
+        /// A file, a folder or a pattern with *, ** and ?; may be repeated. '**' is every path.
+        #[arg(
+            long = "path",
+            value_name = "PATTERN",
+            required_unless_present = "remove"
+        )]
+        paths: Vec<String>,
+        /// The repository. Not needed if the organism has only one.
+        #[arg(long, value_name = "NAME")]
+        repository: Option<Name>,
+        /// Serve nothing of the repository.
+        #[arg(long, conflicts_with = "paths")]
+        remove: bool,
+    },
     /// Accept the present head of a ref that has moved without its gate. Run it in a clone.
     Adopt(Adopt),
     /// List the builds that nodes and verifiers should run. Any other build raises an alarm.
@@ -311,6 +327,12 @@ impl Propose {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 refs,
                 submodules,
+            }),
+            Kind::Brain {
+                paths, repository, ..
+            } => Change::Serve(propose::ServedPaths {
+                repository: repository.map(|it| it.to_string()).unwrap_or_default(),
+                paths,
             }),
             Kind::Builds(it) => Change::Builds(it.into()),
             Kind::Adopt(it) => Change::Adopt(it.into()),

@@ -2,6 +2,7 @@
 
 pub mod request;
 mod signer;
+mod subjects;
 
 use std::path::Path;
 use std::pin::pin;

@@ -204,7 +204,7 @@ fn proposers(rules: &InForce) -> BTreeSet<&SubjectId> {
     let can_propose = |it: &&ClientIdentityV1| {
         let mut scopes = it.scopes.iter();
         is_active(it)
-            && it.actor_kind != ActorKind::Gate
+            && !matches!(it.actor_kind, ActorKind::Gate | ActorKind::Brain)
             && scopes.any(|it| it.as_str() == ORGANISM_REALM)
     };
     rules

@@ -18,6 +18,7 @@ mod evidence;
 pub mod grants;
 mod mode;
 mod refs;
+mod served_paths;
 
 pub mod parse;
 pub mod subject;
@@ -61,6 +62,7 @@ pub use change::{Change, Promotion, Swap};
 pub use check::{CHECK_SECONDS, Check, usual_paths};
 pub use evidence::{Evidence, Spec};
 pub use refs::{Adoption, Protection};
+pub use served_paths::ServedPaths;
 
 /// Lifetime and event id of a proposal.
 #[derive(Clone, Copy, Debug)]
@@ -313,6 +315,7 @@ async fn payload(
         Change::RatifyBlock(it) => it.ratification(in_force, reporter)?,
         Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
         Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
+        Change::Serve(it) => amend(it.amended(in_force, now)?),
         Change::Reset { cause, grounds } => {
             ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?)
         }

@@ -33,11 +33,13 @@ pub enum Role {
     Operator,
     /// Runs a check and signs its evidence.
     Runner,
+    /// Reads the journal, and answers questions about repositories.
+    Brain,
 }
 
 impl Role {
     /// Every role.
-    pub const ALL: [Role; 8] = [
+    pub const ALL: [Role; 9] = [
         Role::Node,
         Role::Verifier,
         Role::Sentinel,
@@ -46,6 +48,7 @@ impl Role {
         Role::Gate,
         Role::Operator,
         Role::Runner,
+        Role::Brain,
     ];
 
     /// The role as it is spelled in an identity.
@@ -59,6 +62,7 @@ impl Role {
             Role::Gate => "gate",
             Role::Operator => "operator",
             Role::Runner => "runner",
+            Role::Brain => "brain",
         }
     }
 
@@ -69,6 +73,7 @@ impl Role {
             ActorKind::Gate => Role::Gate,
             ActorKind::Runner => Role::Runner,
             ActorKind::Operator => Role::Operator,
+            ActorKind::Brain => Role::Brain,
         }
     }
 

@@ -203,6 +203,13 @@ pub const HOUR_MS: u64 = 60 * MINUTE_MS;
 /// One day.
 pub const DAY_MS: u64 = 24 * HOUR_MS;
 
+/// From this feature level on, a constitution can list served paths, and a brain can be a subject.
+pub const BRAIN_LEVEL: u64 = 9;
+/// Served paths of one repository.
+pub const SERVED_PATHS_MAX: usize = 64;
+/// Bytes of the served paths of all repositories.
+pub const SERVED_BYTES_MAX: usize = 32 * 1_024;
+
 /// The feature level of protected refs, relays and the adoption of a head.
 pub const FORGE_LEVEL: u64 = 9;
 

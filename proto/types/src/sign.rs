@@ -148,6 +148,29 @@ pub fn preimage(record_type: &str, scope: &Scope, body_digest: &Digest) -> Vec<u
     bytes
 }
 
+/// The signed bytes of a record that a subject writes into the brain. They name no organism, because a clone may have
+/// none, and because the record outlives an epoch. No other type has this name.
+fn authored_preimage(body: &[u8]) -> Vec<u8> {
+    [&b"redlatch/v1/brain-record\0"[..], &Digest::of(body).0].concat()
+}
+
+/// Signs a record for the brain. The journal accepts this signature for nothing.
+pub fn sign_authored(key: &SigningKey, body: &[u8]) -> Signature {
+    key.sign(&authored_preimage(body))
+}
+
+/// Checks a signature of [`sign_authored`].
+///
+/// # Errors
+/// [`BadSignature`] unless `key` has signed exactly these bytes as a record for the brain.
+pub fn verify_authored(
+    key: &PublicKey,
+    body: &[u8],
+    signature: &Signature,
+) -> Result<(), BadSignature> {
+    verify(key, &authored_preimage(body), signature)
+}
+
 /// A signed record, as it is sent and stored. It does not contain its kind: the place where it is
 /// used defines the kind.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]

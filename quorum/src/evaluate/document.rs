@@ -11,7 +11,7 @@ use redlatch_types::Bytes;
 use redlatch_types::records::BaseV1;
 use redlatch_types::records::CheckV1;
 use redlatch_types::records::*;
-use redlatch_types::records::{ProtectionV1, PullRequestV1};
+use redlatch_types::records::PullRequestV1;
 use redlatch_types::time::rfc3339;
 use serde_json::{Map, Value, json};
 
@@ -30,8 +30,9 @@ macro_rules! fields {
     }};
 }
 
-// It uses the macro above.
+// They use the macro above.
 mod evidence;
+mod paths;
 
 /// The document for a case. Evaluators may add members.
 pub(super) fn of(case: &Case) -> Map<String, Value> {
@@ -352,10 +353,11 @@ fn constitution(it: &ConstitutionV1) -> Value {
             relying_parties: list(relying_party),
             mission_refs: list(scope),
             checks: list(check),
-            protections: list(protection),
+            protections: list(paths::protection),
             reserved_resources: list(scope),
             blocks: list(block),
             evidence_optional: optional(|it: &Box<_>| evidence::rule(it)),
+            served_paths: list(paths::served),
         }
     )
 }
@@ -376,17 +378,6 @@ fn pull_request(it: &PullRequestV1) -> Value {
         PullRequestV1 {
             number: text,
             head: hex,
-        }
-    )
-}
-
-fn protection(it: &ProtectionV1) -> Value {
-    fields!(
-        it,
-        ProtectionV1 {
-            repository: text,
-            ref_prefixes: list(text),
-            allows_submodules: number_or_flag,
         }
     )
 }

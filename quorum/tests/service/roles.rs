@@ -79,5 +79,5 @@ async fn each_call_accepts_only_its_own_role() {
             cells += 1;
         }
     }
-    assert_eq!(cells, 8 * 10);
+    assert_eq!(cells, 9 * 10);
 }

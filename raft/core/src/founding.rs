@@ -141,6 +141,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         reserved_resources: Vec::new(),
         evidence_optional: None,
         blocks: Vec::new(),
+        served_paths: Vec::new(),
     }
 }
 

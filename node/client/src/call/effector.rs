@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use redlatch_gate::subjects::fetch_subjects;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::transport::{self, Failed, Link};
 use redlatch_link::world::{self, Monotonic};
@@ -11,7 +10,6 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::artifacts_client::ArtifactsClient;
 use redlatch_proto::v1::effector_client::EffectorClient;
-use redlatch_types::in_force::AdmittedV1;
 use redlatch_types::{Digest, IntentDigest, Name};
 use tonic::{Response, Status};
 
@@ -43,26 +41,8 @@ impl Effector {
         let address = rules
             .effector_address(realm)
             .ok_or_else(|| usage(&format!("the realm {realm} has no effector")))?;
-        let (name, voters) = (rules.only_gate(realm)?, client.voters()?);
-        let (names, majority) = (
-            voters.iter().map(|(_, name)| *name),
-            client.rosters().roster().majority(),
-        );
-        let agreed = client
-            .ask(async |left| fetch_subjects(&client.nodes, names, majority, left).await)
-            .await;
-        let agreed = agreed.map_err(|_| {
-            Failure::new(
-                ExitCode::Unavailable,
-                "no majority of the nodes lists the effector's key",
-            )
-            .hint("redlatch status names the nodes that are down")
-        })?;
-        let subjects = Vec::from_iter(agreed.subjects.into_values());
-        client
-            .credentials()
-            .directory()
-            .learn_subjects(AdmittedV1::of_all(&subjects));
+        let name = rules.only_gate(realm)?;
+        client.agreed_subjects("the effector's key").await?;
         Ok(Effector {
             realm: realm.clone(),
             link: client.link("the realm's address", Role::Gate, name.as_str(), address)?,

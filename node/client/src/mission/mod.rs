@@ -16,6 +16,7 @@ mod handover;
 pub(crate) mod hints;
 pub(crate) mod history;
 mod limits;
+pub mod outline;
 mod person;
 mod propose;
 pub mod question;

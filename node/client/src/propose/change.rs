@@ -12,6 +12,7 @@ use super::evidence::Evidence;
 use super::grants::{Justification, Renewal, Restoration};
 use super::parse;
 use super::refs::{Adoption, Protection};
+use super::served_paths::ServedPaths;
 use super::subject::Subject;
 use super::verifiers::Replace;
 use crate::client::request::Content;
@@ -67,6 +68,8 @@ pub enum Change {
     ArchiveBlock(Option<Name>, Name),
     /// Decide which refs of a repository are protected.
     Protect(Protection),
+    /// Replace the paths of a repository that the brain serves.
+    Serve(ServedPaths),
     /// Accept the present head of a ref that has moved without its gate.
     Adopt(Adoption),
     /// Reopen what a stop or an act of the root has frozen.
@@ -147,6 +150,7 @@ impl Change {
             Change::Check(_) => Some("a named check"),
             Change::RatifyBlock(_) | Change::ArchiveBlock(..) => Some("a block"),
             Change::Protect(_) => Some("a choice of protected refs"),
+            Change::Serve(_) => Some("a list of served paths"),
             Change::Builds(_) => Some("a list of builds"),
             Change::Adopt(_) => Some("an adoption"),
             Change::RestoreGrants(_) => Some("a restoration"),
@@ -180,6 +184,7 @@ impl Change {
                 .texts("repository", repository.as_slice())
                 .text("name", name),
             Change::Protect(it) => it.content(),
+            Change::Serve(it) => it.content(),
             Change::Adopt(it) => of("propose adopt")
                 .text("ref", &it.reference)
                 .texts("repository", it.repository.as_slice()),

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::check::Check;
 use super::parse;
 use super::refs::Protection;
+use super::served_paths::ServedPaths;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -52,6 +53,8 @@ struct Edited {
     checks: Vec<Check>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     protections: Vec<Protection>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    served_paths: Vec<ServedPaths>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,6 +106,9 @@ pub(super) fn edited(
     let next = edited.apply(current, now).map_err(usage)?;
     if (&next.checks, &next.protections) != (&current.checks, &current.protections) {
         in_force.check_admission_level("a named check or a choice of protected refs")?;
+    }
+    if next.served_paths != current.served_paths {
+        in_force.check_admission_level("a list of served paths")?;
     }
     for scope in next
         .reserved_resources
@@ -194,6 +200,11 @@ impl Edited {
                 .iter()
                 .map(Protection::of)
                 .collect(),
+            served_paths: constitution
+                .served_paths
+                .iter()
+                .map(ServedPaths::of)
+                .collect(),
         }
     }
 
@@ -233,6 +244,7 @@ impl Edited {
             .collect::<Result<_, _>>()?;
         next.protections
             .sort_by(|a, b| a.repository.cmp(&b.repository));
+        ServedPaths::replace(&self.served_paths, &mut next)?;
         Ok(next)
     }
 }

@@ -69,6 +69,8 @@ words! {
         4 Human "human",
         /// An operator of the cluster.
         5 Operator "operator",
+        /// The brain's service. It reads the journal, and the journal refuses its commands.
+        6 Brain "brain",
     }
 }
 

@@ -127,6 +127,11 @@ impl BlockV1 {
         self.checks.iter().filter(|it| it.covers(branch))
     }
 
+    /// Tells whether a file belongs to the block.
+    pub fn matcher(&self) -> impl Fn(&str) -> bool + use<> {
+        path_matcher(&self.paths)
+    }
+
     /// Whether a scope is about this block in these versions.
     pub fn has_scope(&self, scope: &BlockScopeV1) -> bool {
         self.name == scope.name
@@ -136,7 +141,7 @@ impl BlockV1 {
 
     /// The block in a candidate. `changed` differ from the base, and `listing` is the output of `git ls-tree -r -z`.
     pub fn resolve(&self, changed: &[String], listing: &str) -> BlockScopeV1 {
-        let is_member = path_matcher(&self.paths);
+        let is_member = self.matcher();
         let changed = || changed.iter().map(String::as_str);
         let entries = listing.split_inclusive('\0');
         let members: String = entries

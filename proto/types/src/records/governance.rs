@@ -15,6 +15,7 @@ use super::evidence::EvidenceRuleV1;
 use super::human::{AttestationClass, HumanKeyV1};
 use super::refs::ProtectionV1;
 use super::root::RootActV1;
+use super::served_paths::ServedPathsV1;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{
@@ -173,6 +174,10 @@ pub struct ConstitutionV1 {
     /// The evidence rule. Only [`ActionPayload::EvidenceChange`] changes it.
     #[n(22)]
     pub evidence_optional: Option<Box<EvidenceRuleV1>>,
+    /// What the brain may serve, ascending by repository. Empty means nothing (M1-I8), and is not encoded.
+    #[n(23)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub served_paths: Vec<ServedPathsV1>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one
@@ -189,11 +194,13 @@ pub struct RelyingPartyV1 {
 }
 
 impl ConstitutionV1 {
-    /// Whether an action changes the checks, the protected refs or the reserved resources. Persons decide it in every mode.
+    /// Whether an action changes the checks, the protected refs, the reserved resources or the served paths. Persons
+    /// decide it in every mode.
     pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
         matches!(payload, ActionPayload::ConstitutionAmend(it)
             if it.constitution.checks != self.checks || it.constitution.protections != self.protections
-                || it.constitution.reserved_resources != self.reserved_resources)
+                || it.constitution.reserved_resources != self.reserved_resources
+                || it.constitution.served_paths != self.served_paths)
     }
 
     /// The checks that a landing on this ref must pass.

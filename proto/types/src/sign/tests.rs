@@ -175,3 +175,17 @@ fn a_secret_is_not_printed() {
         format!("SigningKey({})", key().public_key())
     );
 }
+
+#[test]
+fn an_authored_signature_is_valid_only_for_its_key_bytes_and_purpose() {
+    let (key, other) = (
+        SigningKey::from_seed([1; 32]),
+        SigningKey::from_seed([2; 32]),
+    );
+    let (public, signature) = (key.public_key(), sign_authored(&key, b"note"));
+    assert_eq!(verify_authored(&public, b"note", &signature), Ok(()));
+    assert!(verify_authored(&public, b"other", &signature).is_err());
+    assert!(verify_authored(&other.public_key(), b"note", &signature).is_err());
+    assert!(verify_authored(&public, b"note", &key.sign(b"note")).is_err());
+    assert!(!crate::records::TYPES.contains(&"brain-record"));
+}

@@ -423,8 +423,9 @@ structs! {
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy_clauses, human_approvals_required, webauthn_rp_id,
         webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources, blocks,
-        evidence_optional
+        evidence_optional, served_paths
     }
+    ServedPathsV1 { repository, paths }
     RelyingPartyV1 { rp_id, origins }
     IndependenceSpecV1 {
         four_voting_verifier_principals, quorum_threshold, minimum_failure_domains,

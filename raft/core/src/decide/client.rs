@@ -6,7 +6,7 @@ use redlatch_types::limits::{
     INTENTS_OPEN_PER_SUBJECT_MAX,
 };
 use redlatch_types::records::{
-    CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, ProposalV1, WithdrawalV1,
+    ActorKind, CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, ProposalV1, WithdrawalV1,
 };
 use redlatch_types::{Digest, MissionId, Refusal, SubjectId};
 
@@ -116,6 +116,9 @@ pub(crate) fn check_client<'a, T: EnvelopeFields>(
         && envelope.issuer == subject.subject_id
         && envelope.actor_kind == subject.actor_kind;
     require(names_itself, Refusal::Unauthorized, Bug::CallerFromTheBody)?;
+    if subject.actor_kind == ActorKind::Brain {
+        return Err(Refusal::Unauthorized);
+    }
     check_envelope_fields(governance, envelope, &command.payload)?;
     let now = state.clock.state_time;
     if envelope.expires_at <= now {

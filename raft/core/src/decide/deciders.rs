@@ -109,7 +109,7 @@ impl<'a> OrganismAfter<'a> {
 
     fn can_propose(&self, subject: &ClientIdentityV1) -> bool {
         subject.revoked_at_optional.is_none()
-            && subject.actor_kind != ActorKind::Gate
+            && !matches!(subject.actor_kind, ActorKind::Gate | ActorKind::Brain)
             && subject
                 .scopes
                 .iter()

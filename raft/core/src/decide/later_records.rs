@@ -5,11 +5,13 @@
 //! feature level of their fields this build must not write one either.
 
 use redlatch_types::Refusal;
-use redlatch_types::limits::{CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, RUN_LEVEL};
+use redlatch_types::limits::{
+    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, RUN_LEVEL,
+};
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, ConstitutionV1, ContractV1, GenesisV1, GrantPayload,
-    HumanKeyV1, KeyPayload, MissionActV1, ProposalV1, RollbackPlan, RootActV1, RosterV1,
-    RunnerEvidence,
+    ActionPayload, ActorKind, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, ContractV1,
+    GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1, ProposalV1, RollbackPlan,
+    RootActV1, RosterV1, RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -27,6 +29,9 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
         return Err(Refusal::BadAssertion);
     }
     if level < CHECK_LEVEL && is_of_check_level(command) {
+        return Err(Refusal::FeatureLevel);
+    }
+    if level < BRAIN_LEVEL && is_of_brain_level(command) {
         return Err(Refusal::FeatureLevel);
     }
     match first_level(command) {
@@ -113,6 +118,33 @@ fn is_of_check_level(command: &Command) -> bool {
             if it.receipts.iter().any(|it| it.record().check_optional.is_some()))
 }
 
+/// Whether a command of an earlier kind lists served paths, or names a brain as a subject or as its sender.
+fn is_of_brain_level(command: &Command) -> bool {
+    let envelope = if let Command::FreezeIntent(it) = command {
+        let payload = &it.payload.payload;
+        if matches!(payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.served_paths.is_empty())
+            || matches!(payload, ActionPayload::SubjectChange(it)
+                if matches!(&**it, SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) if is_brain(it)))
+        {
+            return true;
+        }
+        &it.envelope
+    } else if let Command::Withdraw(it) = command {
+        &it.envelope
+    } else if let Command::OpenChallenge(it) = command {
+        &it.envelope
+    } else if let Command::Mission(it) = command {
+        &it.envelope
+    } else {
+        return matches!(command, Command::RootAct(act) if subjects_of(act.record()).any(is_brain));
+    };
+    envelope.record().actor_kind == ActorKind::Brain
+}
+
+fn is_brain(subject: &ClientIdentityV1) -> bool {
+    subject.actor_kind == ActorKind::Brain
+}
+
 fn is_of_run_level(act: &MissionActV1) -> bool {
     matches!(act, MissionActV1::Run(..) | MissionActV1::Note(_))
         || matches!(act, MissionActV1::New(brief) if brief.steps.iter().any(has_terms))
@@ -145,13 +177,14 @@ fn is_later_grant(grant: &AutonomyGrantV1) -> bool {
     grant.daily_budget_optional.is_some() || grant.restorable_tier_optional.is_some()
 }
 
-fn has_admissions(act: &RootActV1) -> bool {
+fn subjects_of(act: &RootActV1) -> impl Iterator<Item = &ClientIdentityV1> {
     let persons = act.persons_optional.iter().flat_map(|it| &it.subjects);
     let recovered = act.recovery_optional.iter().flat_map(|it| &it.subjects);
-    act.roster.has_admissions()
-        || persons
-            .chain(recovered)
-            .any(|it| it.admission_optional.is_some())
+    persons.chain(recovered)
+}
+
+fn has_admissions(act: &RootActV1) -> bool {
+    act.roster.has_admissions() || subjects_of(act).any(|it| it.admission_optional.is_some())
 }
 
 fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
@@ -221,6 +254,11 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
     let has_evidence =
         genesis.constitution.evidence_optional.is_some() || !genesis.roster.builds.is_empty();
     if genesis.feature_level < EVIDENCE_LEVEL && has_evidence {
+        return false;
+    }
+    let has_brain =
+        !genesis.constitution.served_paths.is_empty() || genesis.subjects.iter().any(is_brain);
+    if genesis.feature_level < BRAIN_LEVEL && has_brain {
         return false;
     }
     if genesis.feature_level < FORGE_LEVEL && !genesis.constitution.protections.is_empty() {

@@ -75,6 +75,7 @@ pub(super) fn constitution_holds(
         && constitution.reserved_resources.len() <= SCOPES_MAX
         && checks_hold(&Vec::from_iter(constitution.all_checks()))
         && protections_hold(&constitution.protections)
+        && constitution.check_served_paths().is_ok()
         && constitution
             .evidence_optional
             .iter()

@@ -11,7 +11,7 @@ use redlatch_types::records::{
     KeyPayload, ModePayload, PinnedParty, PolicyClauseV1, PromotionPayload, ProtectionV1,
     RecoveryV1, RelyingPartyV1, RenewalPayload, ReplacedPersonsV1, RepositoryPayload, RepositoryV1,
     ResourceScope, RestorationPayload, RestoredGrant, RootActV1, RosterNode, RosterPayload,
-    RosterV1, RosterVerifier, SafetyKernelV1, SubjectPayload, VerifierSeat,
+    RosterV1, RosterVerifier, SafetyKernelV1, ServedPathsV1, SubjectPayload, VerifierSeat,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
@@ -94,6 +94,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         reserved_resources,
         blocks,
         evidence_optional,
+        served_paths,
     } = it;
     let ends = expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339);
     let mut terms = vec![
@@ -128,6 +129,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     terms.extend(checks.iter().flat_map(check));
     terms.extend(protections.iter().flat_map(protection));
     terms.extend(blocks.iter().flat_map(block));
+    terms.extend(served_paths.iter().flat_map(served));
     terms.extend(rule(evidence_optional.as_deref()));
     terms
 }
@@ -153,6 +155,12 @@ fn call(it: &CallV1) -> Vec<Term> {
         .chain(inputs)
         .chain([term("definition", definition_digest)])
         .collect()
+}
+
+fn served(it: &ServedPathsV1) -> impl Iterator<Item = Term> {
+    let ServedPathsV1 { repository, paths } = it;
+    let line = move |path| term("the brain serves", format!("{path} in {repository}"));
+    paths.iter().map(line)
 }
 
 fn protection(it: &ProtectionV1) -> Vec<Term> {

@@ -37,6 +37,7 @@ pub(super) fn role(kind: ActorKind) -> Role {
         ActorKind::Gate => Role::Gate,
         ActorKind::Operator => Role::Operator,
         ActorKind::Runner => Role::Runner,
+        ActorKind::Brain => Role::Brain,
     }
 }
 

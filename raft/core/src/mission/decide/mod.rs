@@ -301,6 +301,10 @@ fn check_missions_of(
 /// Refuses a subject that cannot do a mission's work. Gates and runners report about it.
 fn check_worker(governance: &Governance, subject: &SubjectId) -> Result<(), Refusal> {
     let identity = governance.enrolled(subject).ok_or(Refusal::Unauthorized)?;
+    ensure(
+        identity.actor_kind != ActorKind::Brain,
+        Refusal::Unauthorized,
+    )?;
     let reports = matches!(identity.actor_kind, ActorKind::Gate | ActorKind::Runner);
     ensure(!reports, Refusal::SelfAuthorization)
 }

@@ -1,0 +1,57 @@
+//! Connections to services that are enrolled subjects, and the subjects that a majority of the nodes lists.
+
+use redlatch_gate::subjects::fetch_subjects;
+use redlatch_link::Role;
+use redlatch_link::exit::ExitCode;
+use redlatch_link::transport::Link;
+use redlatch_types::in_force::AdmittedV1;
+use redlatch_types::records::{ActorKind, ClientIdentityV1};
+
+use super::Client;
+use crate::failure::{Failure, usage};
+
+impl Client {
+    /// The subjects that a majority of the nodes lists. From now on the client accepts their admitted TLS keys.
+    ///
+    /// # Errors
+    /// [`Failure`] if no majority agrees. Its text says that the `wanted` thing is missing.
+    pub async fn agreed_subjects(&self, wanted: &str) -> Result<Vec<ClientIdentityV1>, Failure> {
+        let voters = self.voters()?;
+        let names = voters.iter().map(|(_, name)| *name);
+        let majority = self.rosters().roster().majority();
+        let agreed = self
+            .ask(async |left| fetch_subjects(&self.nodes, names, majority, left).await)
+            .await;
+        let agreed = agreed.map_err(|_| {
+            let text = format!("no majority of the nodes lists {wanted}");
+            Failure::new(ExitCode::Unavailable, text)
+                .hint("redlatch status names the nodes that are down")
+        })?;
+        let subjects = Vec::from_iter(agreed.subjects.into_values());
+        let directory = self.credentials().directory();
+        directory.learn_subjects(AdmittedV1::of_all(&subjects));
+        Ok(subjects)
+    }
+
+    /// A connection to the brain's service. If several brains are enrolled, `repository` says which one must answer.
+    ///
+    /// # Errors
+    /// [`Failure`] if no majority answers, if no single brain fits, or if the configuration has no address.
+    pub async fn brain_link(&self, repository: &str) -> Result<Link, Failure> {
+        let mut brains = self.agreed_subjects("the brain's key").await?;
+        brains.retain(|it| it.actor_kind == ActorKind::Brain && it.revoked_at_optional.is_none());
+        if brains.is_empty() {
+            return Err(usage("the organism has no brain")
+                .hint("admit one, or ask your clone with --local"));
+        }
+        if brains.len() > 1 {
+            brains.retain(|it| it.scopes.iter().any(|it| it.as_str() == repository));
+        }
+        let [brain] = &brains[..] else {
+            return Err(usage("several brains are enrolled")
+                .hint("name a repository that only one of them serves with --repository"));
+        };
+        let name = brain.subject_id.as_str();
+        self.link("brain", Role::Brain, name, &self.config().brain)
+    }
+}

@@ -1,0 +1,112 @@
+//! Missions in a few words, for the brain.
+
+use futures::future::try_join_all;
+use redlatch_types::records::{
+    BranchKind, MissionActV1, MissionBasis, MissionChange, MissionEventV1,
+};
+use redlatch_types::{MissionNumber, Name, SubjectId};
+
+use super::facts::{act, fetch_ended, fetch_live, fetch_state};
+use super::hints;
+use crate::client::Client;
+use crate::failure::{Failure, refused};
+
+/// Who works in a mission, and how far it is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outline {
+    /// The mission.
+    pub number: MissionNumber,
+    /// The agent that does the work, and the agent for which a worker acts.
+    pub agents: Vec<SubjectId>,
+    /// Every repository, host and exporter that it may use.
+    pub places: Vec<Name>,
+    /// Its position, in one line.
+    pub position: String,
+    /// State time of its end. `None` for a live mission.
+    pub ended_at: Option<u64>,
+    /// The approved carry-forward of an ended mission: its place, and its notes.
+    pub carry_forward: Option<(Name, String)>,
+}
+
+impl Client {
+    /// The live missions as one node shows them, and how many missions have ended. The mission with the slot comes first.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node answers.
+    pub async fn live_outlines(&self) -> Result<(Vec<Outline>, u64), Failure> {
+        let mut listed = fetch_live(self, None).await?;
+        listed.missions.sort_by_key(|it| !it.has_slot);
+        let numbers = listed.missions.iter().map(|it| MissionNumber(it.mission));
+        // Each question has the whole deadline, because they run at the same time.
+        let clients = Vec::from_iter(numbers.map(|it| (self.with_deadline(self.left()), it)));
+        let states = try_join_all(clients.iter().map(|(client, it)| fetch_state(client, *it)));
+        let live = states.await?.into_iter().flatten();
+        let outlines = live.map(|(summary, state)| Outline {
+            number: MissionNumber(summary.mission),
+            position: hints::position(&summary, &state),
+            agents: [state.agent]
+                .into_iter()
+                .chain(state.work.principal)
+                .collect(),
+            places: state.scope.places,
+            ended_at: None,
+            carry_forward: None,
+        });
+        Ok((outlines.collect(), listed.ended))
+    }
+
+    /// The mission that ended as number `end_number`. Receipts prove all of it.
+    ///
+    /// # Errors
+    /// [`Failure`] if no node proves its events.
+    pub async fn ended_outline(&self, end_number: u64) -> Result<Outline, Failure> {
+        let events = fetch_ended(self, end_number).await?;
+        let changes =
+            [events.first(), events.last()].map(|it| it.map(|it| (it.mission, &it.change)));
+        let [
+            Some((number, MissionChange::Drafted(scope))),
+            Some((_, MissionChange::Closed(packet))),
+        ] = changes
+        else {
+            return Err(refused(redlatch_types::Refusal::UnknownMission));
+        };
+        Ok(Outline {
+            number,
+            agents: vec![scope.first_agent.clone()],
+            places: scope.places.clone(),
+            position: format!("{} has ended: {}", number.id(), packet.disposition),
+            ended_at: Some(packet.ended_at),
+            carry_forward: approved_carry_forward(&events),
+        })
+    }
+}
+
+/// Place and notes of the last carry-forward, if a person has approved it before the work turned to anything else.
+pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String)> {
+    let opened = events.iter().rposition(|event| {
+        matches!(&event.change, MissionChange::BranchOpened(it, _) if it.kind == BranchKind::CarryForward)
+    })?;
+    let keeps_position = |event: &&MissionEventV1| match &event.change {
+        MissionChange::BranchOpened(it, _) => !it.is_blocking,
+        MissionChange::Proven(_)
+        | MissionChange::Declined(_)
+        | MissionChange::Advanced(_)
+        | MissionChange::BranchEntered(..)
+        | MissionChange::BranchParked(_)
+        | MissionChange::BranchUnblocked(_)
+        | MissionChange::ProofVoided(_)
+        | MissionChange::Repeated(..) => false,
+        _ => true,
+    };
+    let next = events[opened + 1..].iter().find(|it| !keeps_position(it))?;
+    let is_approved = matches!(
+        (&next.change, &next.basis),
+        (MissionChange::Proven(_), MissionBasis::Answer(_))
+    );
+    match act(&events[opened]).filter(|_| is_approved)? {
+        MissionActV1::Branch(it) => {
+            Some((it.contract.place, it.contract.task_optional?.to_string()))
+        }
+        _ => None,
+    }
+}

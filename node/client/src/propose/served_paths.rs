@@ -1,0 +1,121 @@
+//! The served paths of a repository, as people write them for `redlatch propose brain`.
+
+use std::collections::BTreeSet;
+
+use redlatch_types::Digest;
+use redlatch_types::records::{ConstitutionV1, ServedPathsV1, Text};
+use serde::{Deserialize, Serialize};
+
+use crate::client::request::Content;
+use crate::failure::{Failure, usage};
+use crate::in_force::InForce;
+
+/// The files of a repository that the brain's service may read and show.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ServedPaths {
+    /// The repository. In a proposal it may be empty if the organism has only one.
+    pub repository: String,
+    /// Patterns of files and folders. If empty, the brain serves nothing.
+    pub paths: Vec<String>,
+}
+
+impl ServedPaths {
+    pub(super) fn of(it: &ServedPathsV1) -> ServedPaths {
+        ServedPaths {
+            repository: it.repository.to_string(),
+            paths: it.paths.iter().map(Text::to_string).collect(),
+        }
+    }
+
+    pub(super) fn content(&self) -> Content {
+        Content::of("propose brain")
+            .text("repository", &self.repository)
+            .texts("paths", &self.paths)
+    }
+
+    /// Replaces the served paths of a constitution. A repository without paths gets no record.
+    pub(super) fn replace(all: &[ServedPaths], next: &mut ConstitutionV1) -> Result<(), String> {
+        let records = all.iter().filter(|it| !it.paths.is_empty());
+        next.served_paths = records.map(ServedPaths::record).collect::<Result<_, _>>()?;
+        next.served_paths.sort_by_key(|it| it.repository.clone());
+        next.check_served_paths().map_err(|it| it.to_string())
+    }
+
+    fn record(&self) -> Result<ServedPathsV1, String> {
+        let pattern = |it: &String| match it.trim_start_matches("./").trim_end_matches('/') {
+            "." => Err("write '**' to serve every path".to_owned()),
+            path if path.starts_with('!') => Err(format!(
+                "{it:?} would exclude nothing: list the paths to serve"
+            )),
+            path => Text::new(path).map_err(|fault| format!("{it:?}: {fault}")),
+        };
+        let mut paths: Vec<Text> = self.paths.iter().map(pattern).collect::<Result<_, _>>()?;
+        let mut seen = BTreeSet::new();
+        paths.retain(|it| seen.insert(it.to_string()));
+        let repository = self.repository.parse();
+        Ok(ServedPathsV1 {
+            repository: repository.map_err(|fault| format!("repository: {fault}"))?,
+            paths,
+        })
+    }
+
+    /// The next constitution, with these paths in place of the repository's present ones.
+    pub(super) fn amended(&self, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
+        let current = &in_force.constitution;
+        let mut all = Vec::from_iter(current.served_paths.iter().map(ServedPaths::of));
+        // Served paths can outlive the gate of their repository.
+        let repository = match all.iter().any(|it| it.repository == self.repository) {
+            true => self.repository.clone(),
+            false => in_force.named_repository(&self.repository)?,
+        };
+        let unchanged = format!("the brain serves exactly these paths of {repository} already");
+        all.retain(|it| it.repository != repository);
+        all.push(ServedPaths {
+            repository,
+            paths: self.paths.clone(),
+        });
+        let mut next = ConstitutionV1 {
+            old_runtime_approval_digest: Digest::ZERO,
+            effective_at: now,
+            ..current.successor()
+        };
+        ServedPaths::replace(&all, &mut next).map_err(|it| usage(&it))?;
+        match next.served_paths == current.served_paths {
+            true => Err(usage(&unchanged).hint("redlatch constitution lists them")),
+            false => Ok(next),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn amended(in_force: &InForce, paths: &[&str]) -> Result<ConstitutionV1, Failure> {
+        let served = ServedPaths {
+            repository: String::new(),
+            paths: paths.iter().map(ToString::to_string).collect(),
+        };
+        served.amended(in_force, 0)
+    }
+
+    #[test]
+    fn replaces_and_removes_the_paths_of_the_only_repository() {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        rules.constitution = amended(&rules, &["./src/", "*.md", "src"]).expect("valid");
+        let served = ServedPaths::of(&rules.constitution.served_paths[0]);
+        assert_eq!(served.paths, ["src", "*.md"]);
+        assert_eq!(amended(&rules, &[]).expect("valid").served_paths, []);
+        for (paths, cause) in [
+            (&["src", "*.md"][..], "already"),
+            (&["../src"], "not a path pattern"),
+            (&["/etc"], "not a path pattern"),
+            (&["."], "'**'"),
+            (&["**", "!secrets"], "would exclude nothing"),
+        ] {
+            let failure = amended(&rules, paths).expect_err(cause);
+            assert!(failure.text.contains(cause), "{failure}");
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! The forms of served paths and of protected refs.
+
+use redlatch_types::records::{ProtectionV1, ServedPathsV1};
+use serde_json::Value;
+
+use super::{list, name, number_or_flag, text};
+
+pub(super) fn served(it: &ServedPathsV1) -> Value {
+    fields!(
+        it,
+        ServedPathsV1 {
+            repository: text,
+            paths: list(text),
+        }
+    )
+}
+
+pub(super) fn protection(it: &ProtectionV1) -> Value {
+    fields!(
+        it,
+        ProtectionV1 {
+            repository: text,
+            ref_prefixes: list(text),
+            allows_submodules: number_or_flag,
+        }
+    )
+}
