@@ -115,7 +115,7 @@ impl CheckV1 {
 
 /// Tells whether a path matches one of the patterns, or lies in a folder that does, in any letter case. A pattern that
 /// cannot be read matches every path.
-pub(super) fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
+pub fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
     let texts = patterns.iter().map(|it| it.as_str().to_lowercase());
     let texts = texts.flat_map(|it| [format!("{it}/**"), it]);
     let patterns: Vec<_> = texts.map(|it| Pattern::new(&it)).collect();
