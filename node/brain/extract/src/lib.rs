@@ -1,1 +1,31 @@
-//! The parsers of redlatch's brain, and the sandboxed process that runs them.
+//! `redlatch-brain-extract`, the parsers of the brain and the sandboxed process that runs them.
+//!
+//! ```text
+//!   Parsers ── path, bytes ─▶ child: serve ─▶ text ─▶ code, Markdown, JSON, XML ─┐
+//!      │                                  └─▶ Office ────────────────────────────┼─▶ bounds ─▶ Extraction
+//!      └────── a PDF ───────▶ child: serve, then pdftotext ──────────────────────┘
+//! ```
+//!
+//! An extraction depends only on the bytes and on the provider, which the path's extension selects. This crate must not
+//! read a repository or run anything from one.
+
+#![forbid(unsafe_code)]
+
+mod bounds;
+mod child;
+mod code;
+mod json;
+mod markdown;
+mod office;
+mod pdf;
+mod pool;
+mod process;
+mod provider;
+mod sandbox;
+mod text;
+mod xml;
+
+pub use child::serve;
+pub use pool::Parsers;
+pub use provider::{InProcess, parse_only};
+pub use sandbox::Protection;

@@ -1,0 +1,72 @@
+//! The child process, and its messages.
+//!
+//! ```text
+//!   parent ── Task ─▶ child enters its sandbox ── missing protections ─▶ parent
+//!   Task::Parse   parent ── Job ─▶ child ── Extraction ─▶ parent, until the input ends
+//!   Task::Pdf     the child becomes pdftotext, and the pipes carry one PDF and its text
+//! ```
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+
+use minicbor::{Decode, Encode};
+use redlatch_brain_model::Extractor;
+
+use crate::process::{decode, receive, send};
+use crate::provider::InProcess;
+use crate::{pdf, sandbox};
+
+/// What a child is started for.
+#[derive(Clone, Copy, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Task {
+    #[n(0)]
+    Parse,
+    #[n(1)]
+    Pdf,
+}
+
+/// A file to read.
+#[derive(Encode, Decode)]
+pub(crate) struct Job<'a> {
+    #[b(0)]
+    pub(crate) path: &'a str,
+    #[cbor(b(1), with = "minicbor::bytes")]
+    pub(crate) bytes: &'a [u8],
+}
+
+/// Makes this process a child of [`Parsers`](crate::Parsers), until standard input ends.
+///
+/// Call it before any other thread starts, because the sandbox covers only the calling thread. Afterwards the process
+/// can do little but exit.
+///
+/// # Errors
+/// If a pipe breaks, or if the input does not come from `Parsers`.
+pub fn serve() -> io::Result<()> {
+    // Standard output itself would flush at each line break.
+    serve_on(
+        File::from(io::stdout().as_fd().try_clone_to_owned()?),
+        &InProcess,
+    )
+}
+
+pub(crate) fn serve_on(mut output: File, extractor: &dyn Extractor) -> io::Result<()> {
+    let mut input = io::stdin().lock();
+    if let Task::Pdf = decode(&receive(&mut input)?)? {
+        let program =
+            pdf::program().ok_or_else(|| io::Error::other("pdftotext is not installed"))?;
+        send(&mut output, &sandbox::enter(Some(program)))?;
+        return Err(pdf::command(program).stdout(output).exec());
+    }
+    send(&mut output, &sandbox::enter(None))?;
+    loop {
+        let frame = match receive(&mut input) {
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(()),
+            frame => frame?,
+        };
+        let job: Job<'_> = decode(&frame)?;
+        send(&mut output, &extractor.extract(job.path, job.bytes)?)?;
+    }
+}

@@ -1,0 +1,93 @@
+//! Reads source code with tree-sitter: one parse, and one walk over the tree.
+
+mod grammar;
+mod imports;
+mod walk;
+
+use std::ops::ControlFlow;
+
+use redlatch_brain_model::{Extraction, Outcome};
+use tree_sitter::{ParseOptions, ParseState, Parser, Tree};
+
+use crate::bounds::line_after;
+pub(crate) use grammar::Language;
+
+/// A tree needs up to 300 times the memory of its source.
+const SOURCE_BYTES_MAX: usize = 4 << 20;
+/// Tree-sitter reports progress after every 100 steps. Ordinary code needs about one step for each byte.
+const BYTES_PER_REPORT: usize = 5;
+const REPORTS_MIN: usize = 1000;
+
+/// Builds the tree, or says why not. The limit counts steps, so it gives the same result on every machine.
+pub(crate) fn parse(language: Language, source: &[u8]) -> Result<Tree, String> {
+    if source.len() > SOURCE_BYTES_MAX {
+        return Err(format!(
+            "the code has more than {} MiB",
+            SOURCE_BYTES_MAX >> 20
+        ));
+    }
+    parse_within(
+        language,
+        source,
+        REPORTS_MIN + source.len() / BYTES_PER_REPORT,
+    )
+}
+
+fn parse_within(language: Language, source: &[u8], mut reports: usize) -> Result<Tree, String> {
+    let mut parser = Parser::new();
+    parser
+        .set_language(&language.grammar())
+        .map_err(|error| error.to_string())?;
+    let mut count = |_: &ParseState| {
+        reports = reports.saturating_sub(1);
+        if reports == 0 {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    };
+    let options = ParseOptions::new().progress_callback(&mut count);
+    let tree = parser.parse_with_options(
+        &mut |at, _| source.get(at..).unwrap_or_default(),
+        None,
+        Some(options),
+    );
+    tree.ok_or_else(|| "parsing takes too many steps".to_owned())
+}
+
+pub(crate) fn read(language: Language, text: &str) -> Extraction {
+    let tree = match parse(language, text.as_bytes()) {
+        Ok(tree) => tree,
+        Err(reason) => {
+            return Extraction::empty(
+                Outcome::Degraded,
+                format!("words without structure: {reason}"),
+            );
+        }
+    };
+    let mut read = walk::read(language, &tree, text);
+    if tree.root_node().has_error() {
+        read.outcome = Outcome::Degraded;
+        read.reason = format!("syntax error on line {}", first_error(&tree));
+    }
+    read
+}
+
+/// The line of the first innermost node with an error.
+fn first_error(tree: &Tree) -> u32 {
+    let mut cursor = tree.walk();
+    loop {
+        let line = line_after(cursor.node().start_position().row);
+        if !cursor.goto_first_child() {
+            return line;
+        }
+        while !cursor.node().has_error() {
+            if !cursor.goto_next_sibling() {
+                return line;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

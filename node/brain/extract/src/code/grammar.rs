@@ -1,0 +1,414 @@
+//! What the nodes of each grammar mean. The rules name kinds and fields; the walk uses a table of their numbers.
+
+use std::num::NonZero;
+use std::sync::OnceLock;
+
+use redlatch_brain_model::SymbolKind::{self, Constant, Function, Module, Type};
+
+/// A grammar of tree-sitter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Language {
+    Rust,
+    Python,
+    Go,
+    JavaScript,
+    TypeScript,
+    Tsx,
+    Java,
+    C,
+}
+
+/// What a kind of node is.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Class {
+    #[default]
+    Other,
+    /// A name that may be a local variable.
+    Name,
+    /// The name of a type.
+    TypeName,
+    /// The name of a field or method. Without a role, only a call makes it a reference.
+    Member,
+    /// A function, which has local variables.
+    Scope,
+    /// The body of a type, whose variables are fields.
+    Body,
+    /// A module of Rust.
+    Namespace,
+    /// Passes its role on to the names in it.
+    Pattern,
+    /// An import that `imports` takes apart.
+    Import,
+    /// Has no name in it.
+    Opaque,
+}
+
+/// What a node is for its parent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Plain,
+    Ignored,
+    /// Always a reference.
+    Used,
+    /// A local variable or a parameter.
+    Bound,
+    /// A variable, which is a symbol outside functions.
+    Declared,
+    Defines(SymbolKind),
+    /// A definition if the parent has a body, and otherwise a reference.
+    DefinesWithBody(SymbolKind),
+    /// A definition if the parent assigns a function.
+    Assigned,
+    /// A token in the arguments of a macro.
+    Token,
+    /// The quoted target of an import.
+    Imported,
+}
+
+/// Each list has spaces between its entries. A place is `parent.field`, or `parent` for the children without a field.
+pub(super) struct Rules {
+    pub(super) classes: &'static [(Class, &'static str)],
+    pub(super) places: &'static [(Role, &'static str)],
+    /// How the lines above a definition begin that belong to it.
+    pub(super) preamble: &'static [&'static str],
+}
+
+/// These fields of a pattern bind nothing.
+const OUTSIDE_PATTERN: [&str; 7] = [
+    "type",
+    "value",
+    "right",
+    "size",
+    "parameters",
+    "condition",
+    "key",
+];
+const COMMENTS: &[&str] = &["//", "/*", "* ", "*/", "@"];
+
+const RUST: Rules = Rules {
+    classes: &[
+        (Class::Name, "identifier shorthand_field_identifier"),
+        (Class::TypeName, "type_identifier"),
+        (Class::Member, "field_identifier"),
+        (
+            Class::Scope,
+            "function_item function_signature_item closure_expression",
+        ),
+        (Class::Namespace, "mod_item"),
+        (
+            Class::Pattern,
+            "tuple_pattern tuple_struct_pattern struct_pattern field_pattern slice_pattern ref_pattern \
+            mut_pattern reference_pattern or_pattern captured_pattern match_pattern",
+        ),
+        (Class::Import, "use_declaration extern_crate_declaration"),
+        (
+            Class::Opaque,
+            "line_comment block_comment string_literal raw_string_literal lifetime label",
+        ),
+    ],
+    places: &[
+        (
+            Role::Defines(Function),
+            "function_item.name function_signature_item.name macro_definition.name",
+        ),
+        (
+            Role::Defines(Type),
+            "struct_item.name enum_item.name union_item.name trait_item.name type_item.name associated_type.name",
+        ),
+        (
+            Role::Defines(Constant),
+            "const_item.name static_item.name enum_variant.name",
+        ),
+        (Role::Defines(Module), "mod_item.name"),
+        (
+            Role::Bound,
+            "parameter.pattern let_declaration.pattern let_condition.pattern for_expression.pattern \
+            match_arm.pattern closure_parameters",
+        ),
+        (Role::Used, "macro_invocation.macro"),
+        (
+            Role::Token,
+            "token_tree token_repetition scoped_identifier.path scoped_identifier.name scoped_type_identifier.path",
+        ),
+        (Role::Ignored, "attribute"),
+    ],
+    preamble: &["///", "// ", "#[", "/*", "* ", "*/"],
+};
+
+const PYTHON: Rules = Rules {
+    classes: &[
+        (Class::Name, "identifier"),
+        (Class::Scope, "function_definition lambda"),
+        (Class::Body, "class_definition"),
+        (
+            Class::Pattern,
+            "pattern_list tuple_pattern list_pattern list_splat_pattern dictionary_splat_pattern \
+            typed_parameter default_parameter typed_default_parameter",
+        ),
+        (Class::Import, "import_statement import_from_statement"),
+        (Class::Opaque, "future_import_statement string_content"),
+    ],
+    places: &[
+        (Role::Defines(Function), "function_definition.name"),
+        (Role::Defines(Type), "class_definition.name"),
+        (Role::Declared, "assignment.left"),
+        (
+            Role::Bound,
+            "parameters lambda_parameters for_statement.left for_in_clause.left as_pattern_target named_expression.name",
+        ),
+        (Role::Used, "attribute.attribute"),
+        (Role::Ignored, "keyword_argument.name"),
+    ],
+    preamble: &["@", "# ", "#:"],
+};
+
+const GO: Rules = Rules {
+    classes: &[
+        (Class::Name, "identifier"),
+        (Class::TypeName, "type_identifier"),
+        (Class::Member, "field_identifier"),
+        (
+            Class::Scope,
+            "function_declaration method_declaration func_literal",
+        ),
+        (Class::Pattern, "expression_list"),
+        (
+            Class::Opaque,
+            "interpreted_string_literal raw_string_literal",
+        ),
+    ],
+    places: &[
+        (
+            Role::Defines(Function),
+            "function_declaration.name method_declaration.name method_elem.name",
+        ),
+        (Role::Defines(Type), "type_spec.name type_alias.name"),
+        (Role::Declared, "const_spec.name var_spec.name"),
+        (
+            Role::Bound,
+            "parameter_declaration.name variadic_parameter_declaration.name short_var_declaration.left \
+            range_clause.left type_switch_statement.alias receive_statement.left",
+        ),
+        (Role::Used, "selector_expression.field"),
+        (Role::Imported, "import_spec.path"),
+    ],
+    preamble: COMMENTS,
+};
+
+/// JavaScript, TypeScript and TSX. Each grammar has only some of these kinds.
+const SCRIPT: Rules = Rules {
+    classes: &[
+        (
+            Class::Name,
+            "identifier shorthand_property_identifier shorthand_property_identifier_pattern import",
+        ),
+        (Class::TypeName, "type_identifier"),
+        (
+            Class::Member,
+            "property_identifier private_property_identifier",
+        ),
+        (
+            Class::Scope,
+            "function_declaration generator_function_declaration function_expression generator_function \
+            arrow_function method_definition",
+        ),
+        (
+            Class::Pattern,
+            "object_pattern array_pattern rest_pattern assignment_pattern object_assignment_pattern",
+        ),
+        (Class::Opaque, "string regex jsx_closing_element"),
+    ],
+    places: &[
+        (
+            Role::Defines(Function),
+            "function_declaration.name generator_function_declaration.name method_definition.name \
+            function_signature.name method_signature.name abstract_method_signature.name",
+        ),
+        (
+            Role::Defines(Type),
+            "class_declaration.name class.name abstract_class_declaration.name interface_declaration.name \
+            type_alias_declaration.name enum_declaration.name",
+        ),
+        (Role::Defines(Module), "internal_module.name module.name"),
+        (
+            Role::Defines(Constant),
+            "enum_body.name enum_assignment.name",
+        ),
+        (Role::Declared, "variable_declarator.name"),
+        (
+            Role::Assigned,
+            "assignment_expression.left pair.key field_definition.property public_field_definition.name",
+        ),
+        (
+            Role::Bound,
+            "formal_parameters required_parameter.pattern optional_parameter.pattern arrow_function.parameter \
+            catch_clause.parameter for_in_statement.left pair_pattern.value function_expression.name",
+        ),
+        (
+            Role::Used,
+            "member_expression.property import_specifier.name export_specifier.name",
+        ),
+        (
+            Role::Ignored,
+            "import_specifier.alias export_specifier.alias",
+        ),
+        (
+            Role::Imported,
+            "import_statement.source export_statement.source import_require_clause.source",
+        ),
+    ],
+    preamble: COMMENTS,
+};
+
+const JAVA: Rules = Rules {
+    classes: &[
+        (Class::Name, "identifier"),
+        (Class::TypeName, "type_identifier"),
+        (
+            Class::Scope,
+            "method_declaration constructor_declaration lambda_expression static_initializer",
+        ),
+        (
+            Class::Body,
+            "class_body interface_body enum_body annotation_type_body",
+        ),
+        (Class::Pattern, "inferred_parameters"),
+        (Class::Import, "import_declaration"),
+        (Class::Opaque, "package_declaration string_literal"),
+    ],
+    places: &[
+        (
+            Role::Defines(Function),
+            "method_declaration.name annotation_type_element_declaration.name",
+        ),
+        (
+            Role::Defines(Type),
+            "class_declaration.name interface_declaration.name enum_declaration.name record_declaration.name \
+            annotation_type_declaration.name",
+        ),
+        (Role::Defines(Constant), "enum_constant.name"),
+        (Role::Declared, "variable_declarator.name"),
+        (
+            Role::Bound,
+            "formal_parameter.name catch_formal_parameter.name enhanced_for_statement.name resource.name \
+            lambda_expression.parameters instanceof_expression.name",
+        ),
+        (Role::Used, "method_invocation.name field_access.field"),
+        (
+            Role::Ignored,
+            "constructor_declaration.name element_value_pair.key",
+        ),
+    ],
+    preamble: COMMENTS,
+};
+
+const C: Rules = Rules {
+    classes: &[
+        (Class::Name, "identifier"),
+        (Class::TypeName, "type_identifier"),
+        (Class::Member, "field_identifier"),
+        (Class::Scope, "function_definition"),
+        (
+            Class::Pattern,
+            "init_declarator pointer_declarator array_declarator function_declarator parenthesized_declarator \
+            attributed_declarator",
+        ),
+        (Class::Opaque, "string_literal preproc_params"),
+    ],
+    places: &[
+        (
+            Role::Defines(Function),
+            "function_definition.declarator preproc_function_def.name",
+        ),
+        (Role::Defines(Type), "type_definition.declarator"),
+        (
+            Role::DefinesWithBody(Type),
+            "struct_specifier.name union_specifier.name enum_specifier.name",
+        ),
+        (Role::Defines(Constant), "preproc_def.name enumerator.name"),
+        (Role::Declared, "declaration.declarator"),
+        (Role::Bound, "parameter_declaration.declarator"),
+        (Role::Imported, "preproc_include.path"),
+    ],
+    preamble: COMMENTS,
+};
+
+/// The rules for one kind of node.
+#[derive(Clone, Default)]
+pub(super) struct Kind {
+    pub(super) class: Class,
+    /// The roles of its children, by field.
+    pub(super) places: Vec<(Option<NonZero<u16>>, Role)>,
+}
+
+impl Language {
+    pub(super) fn grammar(self) -> tree_sitter::Language {
+        tree_sitter::Language::new(match self {
+            Language::Rust => tree_sitter_rust::LANGUAGE,
+            Language::Python => tree_sitter_python::LANGUAGE,
+            Language::Go => tree_sitter_go::LANGUAGE,
+            Language::JavaScript => tree_sitter_javascript::LANGUAGE,
+            Language::TypeScript => tree_sitter_typescript::LANGUAGE_TYPESCRIPT,
+            Language::Tsx => tree_sitter_typescript::LANGUAGE_TSX,
+            Language::Java => tree_sitter_java::LANGUAGE,
+            Language::C => tree_sitter_c::LANGUAGE,
+        })
+    }
+
+    pub(super) fn is_script(self) -> bool {
+        matches!(
+            self,
+            Language::JavaScript | Language::TypeScript | Language::Tsx
+        )
+    }
+
+    pub(super) fn rules(self) -> &'static Rules {
+        match self {
+            Language::Rust => &RUST,
+            Language::Python => &PYTHON,
+            Language::Go => &GO,
+            Language::JavaScript | Language::TypeScript | Language::Tsx => &SCRIPT,
+            Language::Java => &JAVA,
+            Language::C => &C,
+        }
+    }
+
+    /// The rules, indexed by the number of the kind.
+    pub(super) fn kinds(self) -> &'static [Kind] {
+        static TABLES: [OnceLock<Vec<Kind>>; 8] = [const { OnceLock::new() }; 8];
+        TABLES[self as usize].get_or_init(|| table(&self.grammar(), self.rules()))
+    }
+}
+
+/// Each entry of the lists, with its meaning.
+pub(super) fn entries<T: Copy>(
+    lists: &'static [(T, &'static str)],
+) -> impl Iterator<Item = (T, &'static str)> {
+    lists
+        .iter()
+        .flat_map(|(meaning, list)| list.split_whitespace().map(|it| (*meaning, it)))
+}
+
+fn table(grammar: &tree_sitter::Language, rules: &Rules) -> Vec<Kind> {
+    let mut kinds = vec![Kind::default(); grammar.node_kind_count()];
+    // An unknown name gets the number 0, which no node has.
+    let number = |name| usize::from(grammar.id_for_node_kind(name, true));
+    for (role, place) in entries(rules.places) {
+        let (parent, field) = place
+            .split_once('.')
+            .map_or((place, None), |it| (it.0, grammar.field_id_for_name(it.1)));
+        kinds[number(parent)].places.push((field, role));
+    }
+    let outside = OUTSIDE_PATTERN
+        .iter()
+        .filter_map(|it| grammar.field_id_for_name(it));
+    let outside: Vec<_> = outside.map(|it| (Some(it), Role::Plain)).collect();
+    for (class, name) in entries(rules.classes) {
+        let kind = &mut kinds[number(name)];
+        kind.class = class;
+        if class == Class::Pattern {
+            kind.places.extend(&outside);
+        }
+    }
+    kinds
+}

@@ -1,0 +1,413 @@
+//! Collects symbols, references and imports in one pass over a tree. The depth of the tree needs no stack.
+//!
+//! Scopes are approximate: a name that a function binds anywhere is local in the whole outermost function.
+
+use std::collections::{BTreeMap, HashMap};
+
+use redlatch_brain_model::{Extraction, Import, Lines, Outcome, Reference, Symbol, SymbolKind};
+use tree_sitter::{Node, Tree, TreeCursor};
+
+use super::grammar::{Class, Kind, Language, Role};
+use super::imports::{self, source};
+use crate::bounds::{self, TARGET_BYTES_MAX, line_after, one_line};
+
+/// How far a signature reaches, and how far above a definition its comment may begin.
+const HEAD_BYTES_MAX: usize = 4096;
+/// A signature begins with its line, to include `export` or a type, unless the definition begins further right.
+const SIGNATURE_COLUMN_MAX: usize = 60;
+static UNKNOWN: Kind = Kind {
+    class: Class::Other,
+    places: Vec::new(),
+};
+
+/// A node on the path from the root to the cursor.
+#[derive(Clone, Copy)]
+struct Frame<'t> {
+    node: Node<'t>,
+    kind: &'static Kind,
+    role: Role,
+    /// The node that has given the role.
+    owner: Node<'t>,
+}
+
+/// The variables of a function or of the file.
+#[derive(Default)]
+struct Scope<'t> {
+    /// Each variable, with the byte at which its first declaration ends.
+    variables: HashMap<&'t str, usize>,
+    /// Names that are references unless they turn out to be variables, with their lines.
+    pending: Vec<(&'t str, u32)>,
+}
+
+impl<'t> Scope<'t> {
+    /// Ends the scope, and returns the names that are not its variables.
+    fn end(&mut self) -> impl Iterator<Item = (&'t str, u32)> + use<'t> {
+        let Scope { variables, pending } = std::mem::take(self);
+        pending
+            .into_iter()
+            .filter(move |it| !variables.contains_key(it.0))
+    }
+}
+
+struct Walk<'t> {
+    language: Language,
+    kinds: &'static [Kind],
+    text: &'t str,
+    path: Vec<Frame<'t>>,
+    /// How many functions and bodies of types are around the cursor.
+    functions: usize,
+    bodies: usize,
+    modules: Vec<&'t str>,
+    function: Scope<'t>,
+    file: Scope<'t>,
+    uses: Vec<(&'t str, u32)>,
+    read: Extraction,
+}
+
+pub(super) fn read(language: Language, tree: &Tree, text: &str) -> Extraction {
+    let mut walk = Walk {
+        language,
+        kinds: language.kinds(),
+        text,
+        path: Vec::new(),
+        functions: 0,
+        bodies: 0,
+        modules: Vec::new(),
+        function: Scope::default(),
+        file: Scope::default(),
+        uses: Vec::new(),
+        read: Extraction::empty(Outcome::Ingested, "parsed"),
+    };
+    let mut cursor = tree.walk();
+    loop {
+        if let Some(frame) = walk.visit(&cursor)
+            && cursor.goto_first_child()
+        {
+            walk.enter(frame);
+            continue;
+        }
+        while !cursor.goto_next_sibling() {
+            if !cursor.goto_parent() {
+                return walk.finish();
+            }
+            walk.leave();
+        }
+    }
+}
+
+fn line(node: Node<'_>) -> u32 {
+    line_after(node.start_position().row)
+}
+
+/// The value that a declaration or an assignment gives.
+fn value(owner: Node<'_>) -> Option<Node<'_>> {
+    owner
+        .child_by_field_name("value")
+        .or_else(|| owner.child_by_field_name("right"))
+}
+
+impl<'t> Walk<'t> {
+    fn kind(&self, node: Node<'_>) -> &'static Kind {
+        self.kinds
+            .get(usize::from(node.kind_id()))
+            .unwrap_or(&UNKNOWN)
+    }
+
+    /// The role of the cursor's node, and the node that gives it.
+    fn role(&self, cursor: &TreeCursor<'t>) -> Option<(Role, Node<'t>)> {
+        let parent = self.path.last().filter(|it| !it.kind.places.is_empty())?;
+        let field = cursor.field_id();
+        match parent.kind.places.iter().find(|it| it.0 == field) {
+            Some((_, role)) => Some((*role, parent.node)),
+            None => (parent.kind.class == Class::Pattern).then_some((parent.role, parent.owner)),
+        }
+    }
+
+    /// Records the cursor's node. Returns its frame if its children need a visit.
+    fn visit(&mut self, cursor: &TreeCursor<'t>) -> Option<Frame<'t>> {
+        let node = cursor.node();
+        if !node.is_named() {
+            return None;
+        }
+        let kind = self.kind(node);
+        let (role, owner) = self.role(cursor).unwrap_or((Role::Plain, node));
+        let frame = Frame {
+            node,
+            kind,
+            role,
+            owner,
+        };
+        match (kind.class, role) {
+            (_, Role::Imported) => {
+                let target = source(node, self.text).trim_matches(['"', '\'', '`', '<', '>']);
+                self.import(target.to_owned(), node);
+            }
+            (Class::Opaque, _) => {}
+            (_, Role::Assigned)
+                if self.assigns_function(owner) && node.kind() == "member_expression" =>
+            {
+                self.define(
+                    node.child_by_field_name("property")?,
+                    SymbolKind::Function,
+                    owner,
+                );
+            }
+            (Class::Name | Class::TypeName | Class::Member, _) => self.name(frame),
+            (Class::Import, _) => {
+                for target in imports::targets(node, self.text, &self.modules) {
+                    self.uses
+                        .extend(target.name.map(|it| (it, line(target.node))));
+                    self.import(target.path, target.node);
+                }
+            }
+            (Class::Namespace, _) if node.child_by_field_name("body").is_none() => {
+                let name =
+                    source(node.child_by_field_name("name")?, self.text).trim_start_matches("r#");
+                self.import(
+                    imports::from_file(format!("self/{name}"), &self.modules),
+                    node,
+                );
+            }
+            _ => return Some(frame),
+        }
+        None
+    }
+
+    fn enter(&mut self, frame: Frame<'t>) {
+        match frame.kind.class {
+            Class::Scope => self.functions += 1,
+            Class::Body => self.bodies += 1,
+            Class::Namespace => self.modules.push(
+                frame
+                    .node
+                    .child_by_field_name("name")
+                    .map_or("", |it| source(it, self.text)),
+            ),
+            _ => {}
+        }
+        self.path.push(frame);
+    }
+
+    fn leave(&mut self) {
+        match self.path.pop().map(|it| it.kind.class) {
+            Some(Class::Scope) => {
+                self.functions -= 1;
+                if self.functions == 0 {
+                    self.file.pending.extend(self.function.end());
+                }
+            }
+            Some(Class::Body) => self.bodies -= 1,
+            Some(Class::Namespace) => drop(self.modules.pop()),
+            _ => {}
+        }
+    }
+
+    fn scope(&mut self) -> &mut Scope<'t> {
+        if self.functions > 0 {
+            &mut self.function
+        } else {
+            &mut self.file
+        }
+    }
+
+    fn import(&mut self, target: String, node: Node<'_>) {
+        if !target.is_empty() {
+            bounds::push(
+                &mut self.read.imports,
+                Import {
+                    target,
+                    line: line(node),
+                },
+            );
+        }
+    }
+
+    fn assigns_function(&self, owner: Node<'_>) -> bool {
+        value(owner).is_some_and(|it| self.kind(it).class == Class::Scope)
+    }
+
+    fn name(&mut self, frame: Frame<'t>) {
+        let Frame {
+            node, role, owner, ..
+        } = frame;
+        let name = source(node, self.text).trim_start_matches("r#");
+        let (Some(before), Some(after)) = (
+            self.text.get(..node.start_byte()),
+            self.text.get(node.end_byte()..),
+        ) else {
+            return;
+        };
+        let is_call = after.starts_with('(') || after.starts_with("::<");
+        let is_capital = name.starts_with(char::is_uppercase);
+        let used = (name, line(node));
+        match (role, frame.kind.class) {
+            _ if matches!(name, "" | "_") => {}
+            (Role::Ignored, _) => {}
+            (Role::Defines(kind), _) => self.define(node, kind, owner),
+            (Role::DefinesWithBody(kind), _) if owner.child_by_field_name("body").is_some() => {
+                self.define(node, kind, owner)
+            }
+            (Role::Assigned, _) if self.assigns_function(owner) => {
+                self.define(node, SymbolKind::Function, owner)
+            }
+            (Role::Used, _) | (_, Class::TypeName) => self.uses.push(used),
+            // A pattern of Rust names constants and variants too.
+            (Role::Bound | Role::Token, _) if is_capital && self.language == Language::Rust => {
+                self.uses.push(used)
+            }
+            (Role::Bound, _) => self.bind(name, owner),
+            (Role::Declared, _) => self.declare(name, frame),
+            (Role::Token, _) if after.starts_with("::") && !is_call => {}
+            (Role::Token, _) if before.ends_with("::") => self.uses.push(used),
+            (Role::Token, _) if before.ends_with('.') && !before.ends_with("..") => {
+                self.uses.extend(is_call.then_some(used))
+            }
+            (_, Class::Member) => self.uses.extend(is_call.then_some(used)),
+            _ if self.language.is_script() && matches!(name, "require" | "import") => {
+                self.import(quoted_argument(after).unwrap_or_default().to_owned(), node);
+            }
+            // In `let a = a()` the call comes before the variable.
+            _ if is_call => {
+                let is_local = self
+                    .function
+                    .variables
+                    .get(name)
+                    .is_some_and(|end| *end <= node.start_byte());
+                self.uses.extend((!is_local).then_some(used));
+            }
+            _ => self.scope().pending.push(used),
+        }
+    }
+
+    fn bind(&mut self, name: &'t str, owner: Node<'_>) {
+        // The variable of a loop or an arm is visible before its owner ends.
+        let end = owner
+            .child_by_field_name("body")
+            .map_or(owner.end_byte(), |it| it.start_byte());
+        self.scope().variables.entry(name).or_insert(end);
+    }
+
+    fn declare(&mut self, name: &'t str, Frame { node, owner, .. }: Frame<'t>) {
+        let is_field = self.bodies > 0 && !name.starts_with(char::is_uppercase);
+        if self.language.is_script()
+            && value(owner).is_some_and(|it| source(it, self.text).starts_with("require("))
+        {
+            self.uses.push((name, line(node)));
+        } else if self.functions > 0 || is_field {
+            self.bind(name, owner);
+        } else if self.assigns_function(owner)
+            || self
+                .path
+                .last()
+                .is_some_and(|it| it.node.kind() == "function_declarator")
+        {
+            self.define(node, SymbolKind::Function, owner);
+        } else {
+            self.define(node, SymbolKind::Constant, owner);
+        }
+    }
+
+    fn define(&mut self, name: Node<'_>, kind: SymbolKind, owner: Node<'_>) {
+        if self.read.symbols.len() > bounds::ITEMS_MAX || name.byte_range().is_empty() {
+            return;
+        }
+        let end = owner.end_position();
+        let first = line_after(
+            owner
+                .start_position()
+                .row
+                .saturating_sub(self.preamble_lines(owner)),
+        );
+        // A directive of C includes its line break.
+        let last = line_after(end.row.saturating_sub(usize::from(end.column == 0)));
+        self.read.symbols.push(Symbol {
+            name: source(name, self.text).trim_start_matches("r#").to_owned(),
+            kind,
+            lines: Lines { first, last },
+            signature: self.signature(name, kind, owner),
+        });
+    }
+
+    /// The number of lines with comments, attributes and decorators directly above a definition.
+    fn preamble_lines(&self, owner: Node<'_>) -> usize {
+        let end = line_start(owner);
+        let above = self.text.get(
+            self.text
+                .floor_char_boundary(end.saturating_sub(HEAD_BYTES_MAX))..end,
+        );
+        let beginnings = self.language.rules().preamble;
+        let belongs = |line: &&str| {
+            matches!(*line, "*" | "#") || beginnings.iter().any(|it| line.starts_with(it))
+        };
+        above
+            .unwrap_or_default()
+            .lines()
+            .rev()
+            .map(str::trim)
+            .take_while(belongs)
+            .count()
+    }
+
+    fn signature(&self, name: Node<'_>, kind: SymbolKind, owner: Node<'_>) -> String {
+        // Annotations can be longer than a signature.
+        let first = if source(owner, self.text).starts_with('@') {
+            name
+        } else {
+            owner
+        };
+        let start = if first.start_position().column <= SIGNATURE_COLUMN_MAX {
+            line_start(first)
+        } else {
+            first.start_byte()
+        };
+        let body = owner
+            .child_by_field_name("body")
+            .or_else(|| value(owner)?.child_by_field_name("body"));
+        let end = body
+            .filter(|it| it.start_byte() > name.start_byte())
+            .map(|it| it.start_byte());
+        let limit = self
+            .text
+            .floor_char_boundary(end.unwrap_or(owner.end_byte()).min(start + HEAD_BYTES_MAX));
+        let head = self.text.get(start..limit).unwrap_or_default();
+        let head = if end.is_some() || kind == SymbolKind::Function {
+            head
+        } else {
+            head.lines().next().unwrap_or_default()
+        };
+        one_line(head.trim_end().trim_end_matches(['{', ':', ';']))
+    }
+
+    fn finish(mut self) -> Extraction {
+        let mut names: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
+        for (name, line) in self.uses.into_iter().chain(self.file.end()) {
+            names.entry(name).or_default().push(line);
+        }
+        self.read.references = names
+            .into_iter()
+            .map(|(name, lines)| Reference {
+                name: name.to_owned(),
+                lines,
+            })
+            .collect();
+        self.read
+    }
+}
+
+fn line_start(node: Node<'_>) -> usize {
+    node.start_byte()
+        .saturating_sub(node.start_position().column)
+}
+
+/// `a` for text that begins with `("a")`.
+fn quoted_argument(call: &str) -> Option<&str> {
+    let call = &call[..call.floor_char_boundary(TARGET_BYTES_MAX)];
+    let (argument, rest) = call
+        .strip_prefix('(')?
+        .trim_start()
+        .strip_prefix(['"', '\''])?
+        .split_once(['"', '\''])?;
+    rest.trim_start()
+        .starts_with([')', ','])
+        .then_some(argument)
+}

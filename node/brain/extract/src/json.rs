@@ -1,0 +1,75 @@
+//! Reads the top-level keys of JSON as sections.
+
+use redlatch_brain_model::{Extraction, Outcome, Symbol};
+use serde::de::IgnoredAny;
+
+use crate::bounds::{self, section};
+use crate::text::LineFinder;
+
+pub(crate) fn read(text: &str) -> Extraction {
+    let mut read = match serde_json::from_str::<IgnoredAny>(text) {
+        Ok(_) => Extraction::empty(Outcome::Ingested, "parsed"),
+        Err(error) => Extraction::empty(
+            Outcome::Degraded,
+            format!("syntax error on line {}", error.line()),
+        ),
+    };
+    read.symbols = keys(text);
+    read
+}
+
+/// Accepts comments and broken text too, which many configuration files have.
+fn keys(text: &str) -> Vec<Symbol> {
+    let mut sections: Vec<Symbol> = Vec::new();
+    let mut lines = LineFinder::new(text);
+    let (mut at, mut depth, mut string) = (0, 0_usize, 0..0);
+    let mut is_in_value = false;
+    while let rest @ [first, ..] = &text.as_bytes()[at..] {
+        let length = token_length(rest);
+        match first {
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' => depth = depth.saturating_sub(1),
+            b'"' => string = at..at + length,
+            b',' if depth == 1 => is_in_value = false,
+            b':' if depth == 1 => {
+                let line = lines.line(string.start);
+                let key = serde_json::from_str::<String>(
+                    text.get(std::mem::take(&mut string)).unwrap_or_default(),
+                );
+                let key = key
+                    .ok()
+                    .map(|it| section(&it, line, line))
+                    .filter(|it| !it.name.is_empty());
+                is_in_value = key.is_some();
+                key.into_iter()
+                    .for_each(|it| bounds::push(&mut sections, it));
+            }
+            _ => {}
+        }
+        let extends = is_in_value && depth > 0 && !first.is_ascii_whitespace() && *first != b'/';
+        if let Some(open) = sections.last_mut().filter(|_| extends) {
+            open.lines.last = lines.line(at);
+        }
+        at += length;
+    }
+    sections
+}
+
+/// The length of a string or a comment, and otherwise 1.
+fn token_length(rest: &[u8]) -> usize {
+    let length = match rest {
+        [b'/', b'/', ..] => rest.iter().position(|it| *it == b'\n'),
+        [b'/', b'*', inner @ ..] => inner.windows(2).position(|it| it == b"*/").map(|it| it + 4),
+        [b'"', inner @ ..] => {
+            let mut is_escaped = false;
+            let end = inner.iter().position(|it| {
+                let ends = !is_escaped && *it == b'"';
+                is_escaped = !is_escaped && *it == b'\\';
+                ends
+            });
+            end.map(|it| it + 2)
+        }
+        _ => Some(1),
+    };
+    length.unwrap_or(rest.len())
+}

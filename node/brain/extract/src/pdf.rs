@@ -1,0 +1,109 @@
+//! Reads the text of a PDF with poppler's `pdftotext`. Each page is a section.
+
+use std::io;
+use std::path::Path;
+use std::process::Command;
+
+use redlatch_brain_model::{Extraction, Outcome};
+
+use crate::bounds::{self, Outline, TEXT_BYTES_MAX, line_after};
+use crate::process::Process;
+
+/// `PATH` is not searched, because it may lead into the repository.
+const PROGRAMS: [&str; 3] = [
+    "/usr/bin/pdftotext",
+    "/usr/local/bin/pdftotext",
+    "/opt/homebrew/bin/pdftotext",
+];
+/// Exit codes of `pdftotext`.
+const CANNOT_OPEN: i32 = 1;
+const NOT_PERMITTED: i32 = 3;
+
+/// The installed program.
+pub(crate) fn program() -> Option<&'static Path> {
+    PROGRAMS.into_iter().map(Path::new).find(|it| it.is_file())
+}
+
+/// Converts standard input to standard output.
+pub(crate) fn command(program: &Path) -> Command {
+    let mut command = Command::new(program);
+    command
+        .args(["-enc", "UTF-8", "-eol", "unix", "-", "-"])
+        .env_clear();
+    command
+}
+
+/// Reads a PDF with the process that `start` returns, which runs [`command`].
+pub(crate) fn read(
+    program: Option<&Path>,
+    bytes: &[u8],
+    start: impl FnOnce(&Path) -> io::Result<Process>,
+) -> io::Result<Extraction> {
+    let Some(program) = program else {
+        return Ok(Extraction::empty(
+            Outcome::Unsupported,
+            "pdftotext is not installed: install the package poppler-utils",
+        ));
+    };
+    let mut process = start(program)?;
+    let (output, status) = match process.convert(bytes, TEXT_BYTES_MAX) {
+        Ok(ended) => ended,
+        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+            return Ok(bounds::too_much_text());
+        }
+        Err(error) => return Ok(process.failure(&error)),
+    };
+    let complaints = process.complaints();
+    Ok(match status.code() {
+        Some(0) => pages(
+            &String::from_utf8_lossy(&output),
+            complaints.contains("Syntax Error"),
+        ),
+        Some(CANNOT_OPEN)
+            if complaints.contains("password") || complaints.contains("security handler") =>
+        {
+            Extraction::empty(Outcome::Unsupported, "encrypted")
+        }
+        Some(NOT_PERMITTED) => Extraction::empty(
+            Outcome::Unsupported,
+            "encrypted: its text may not be copied",
+        ),
+        Some(CANNOT_OPEN) => {
+            Extraction::empty(Outcome::Failed, "corrupt: pdftotext cannot open it")
+        }
+        _ => Extraction::empty(Outcome::Failed, format!("pdftotext failed ({status})")),
+    })
+}
+
+fn pages(output: &str, is_damaged: bool) -> Extraction {
+    let (mut text, mut breaks, mut outline) = (String::new(), 0, Outline::default());
+    for (number, page) in output
+        .split('\u{c}')
+        .map(str::trim)
+        .enumerate()
+        .filter(|it| !it.1.is_empty())
+    {
+        outline.begin(1, &format!("Page {}", number + 1), line_after(breaks));
+        for line in page.lines() {
+            text.extend([line, "\n"]);
+            breaks += 1;
+        }
+    }
+    let (outcome, reason) = match (text.is_empty(), is_damaged) {
+        (true, true) => (
+            Outcome::Failed,
+            "corrupt: pdftotext finds errors and no text",
+        ),
+        (true, false) => (
+            Outcome::Unsupported,
+            "the document has no text: it may be a scan",
+        ),
+        (false, true) => (Outcome::Degraded, "syntax errors: some text may be missing"),
+        (false, false) => (Outcome::Ingested, "parsed"),
+    };
+    Extraction {
+        text: Some(text),
+        symbols: outline.into_sections(),
+        ..Extraction::empty(outcome, reason)
+    }
+}

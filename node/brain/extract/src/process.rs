@@ -1,0 +1,225 @@
+//! A child process whose pipes have a deadline, and the frames that cross the pipes.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::fd::AsFd;
+use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+use minicbor::Encode;
+use redlatch_brain_model::{Extraction, Outcome};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{OFlags, fcntl_setfl};
+use rustix::io::Errno;
+
+/// The time for one file. It is only the backstop: the limits on sizes and steps end almost every file long before.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+/// More than any file, and more than any extraction within its bounds.
+const FRAME_BYTES_MAX: u32 = 64 << 20;
+const COMPLAINT_BYTES_MAX: usize = 4096;
+
+/// Writes a message as CBOR, after its length in four bytes.
+pub(crate) fn send(output: &mut impl Write, message: &impl Encode<()>) -> io::Result<()> {
+    let mut frame = vec![0; 4];
+    minicbor::encode(message, &mut frame).map_err(|error| io::Error::other(error.to_string()))?;
+    let length = u32::try_from(frame.len() - 4).map_err(io::Error::other)?;
+    frame[..4].copy_from_slice(&length.to_be_bytes());
+    output.write_all(&frame)
+}
+
+/// Reads the CBOR of one message.
+pub(crate) fn receive(input: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut length = [0; 4];
+    input.read_exact(&mut length)?;
+    let length = u32::from_be_bytes(length);
+    if length > FRAME_BYTES_MAX {
+        return Err(io::Error::new(
+            ErrorKind::InvalidData,
+            "the message is too large",
+        ));
+    }
+    let mut frame = vec![0; length as usize];
+    input.read_exact(&mut frame)?;
+    Ok(frame)
+}
+
+/// Decodes a message.
+pub(crate) fn decode<'a, T: minicbor::Decode<'a, ()>>(frame: &'a [u8]) -> io::Result<T> {
+    minicbor::decode(frame)
+        .map_err(|error| io::Error::new(ErrorKind::InvalidData, error.to_string()))
+}
+
+/// Reading and writing fail with [`ErrorKind::TimedOut`] after the deadline. Dropping kills the process.
+pub(crate) struct Process {
+    child: Child,
+    input: Option<ChildStdin>,
+    output: ChildStdout,
+    errors: Option<ChildStderr>,
+    /// The beginning of its standard error.
+    complaints: Vec<u8>,
+    deadline: Instant,
+}
+
+impl Process {
+    /// Starts a command with an empty environment.
+    pub(crate) fn start(mut command: Command, timeout: Duration) -> io::Result<Process> {
+        let mut child = command
+            .env_clear()
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        let output = child.stdout.take().ok_or(ErrorKind::BrokenPipe)?;
+        let (input, errors) = (child.stdin.take(), child.stderr.take());
+        let process = Process {
+            child,
+            input,
+            output,
+            errors,
+            complaints: Vec::new(),
+            deadline: Instant::now() + timeout,
+        };
+        // A blocking write would wait until the child has read everything.
+        process
+            .input
+            .iter()
+            .try_for_each(|it| fcntl_setfl(it, OFlags::NONBLOCK))?;
+        Ok(process)
+    }
+
+    /// Sets the deadline.
+    pub(crate) fn allow(&mut self, timeout: Duration) {
+        self.deadline = Instant::now() + timeout;
+    }
+
+    pub(crate) fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
+    }
+
+    pub(crate) fn complaints(&self) -> String {
+        String::from_utf8_lossy(&self.complaints).into_owned()
+    }
+
+    /// Gives the process its whole input, and returns its whole output. The process must read before it writes.
+    pub(crate) fn convert(
+        &mut self,
+        input: &[u8],
+        bytes_max: usize,
+    ) -> io::Result<(Vec<u8>, ExitStatus)> {
+        match self.write_all(input) {
+            // The exit status says why the process has stopped reading.
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error),
+            _ => self.input = None,
+        }
+        let mut output = Vec::new();
+        if Read::by_ref(self)
+            .take(bytes_max as u64 + 1)
+            .read_to_end(&mut output)?
+            > bytes_max
+        {
+            return Err(ErrorKind::FileTooLarge.into());
+        }
+        // A process closes its pipes shortly before it has an exit status.
+        loop {
+            let has_errors = self.errors.is_some();
+            if !has_errors && let Some(status) = self.child.try_wait()? {
+                return Ok((output, status));
+            }
+            self.poll(
+                PollFlags::empty(),
+                if has_errors {
+                    Duration::MAX
+                } else {
+                    Duration::from_millis(1)
+                },
+            )?;
+        }
+    }
+
+    /// Kills the process, and returns the extraction of the file on which it has failed.
+    pub(crate) fn failure(self, error: &io::Error) -> Extraction {
+        let reason = match error.kind() {
+            ErrorKind::TimedOut => "the parser timed out",
+            ErrorKind::InvalidData => "the parser gave an invalid reply",
+            _ => "the parser crashed",
+        };
+        Extraction::empty(Outcome::Failed, reason)
+    }
+
+    /// Waits at most `pause` until the output (`IN`) or the input (`OUT`) is ready, and returns whether it is. It also
+    /// reads standard error, which would block the process when full.
+    fn poll(&mut self, wanted: PollFlags, pause: Duration) -> io::Result<bool> {
+        let left = self
+            .deadline
+            .checked_duration_since(Instant::now())
+            .ok_or(ErrorKind::TimedOut)?;
+        let timeout = Timespec::try_from(left.min(pause)).map_err(io::Error::other)?;
+        let pipe = match wanted {
+            PollFlags::IN => Some(self.output.as_fd()),
+            PollFlags::OUT => self.input.as_ref().map(AsFd::as_fd),
+            _ => None,
+        };
+        let pipe = pipe.map(|it| PollFd::from_borrowed_fd(it, wanted));
+        let has_pipe = pipe.is_some();
+        let errors = self
+            .errors
+            .as_ref()
+            .map(|it| PollFd::new(it, PollFlags::IN));
+        let mut watched: Vec<_> = pipe.into_iter().chain(errors).collect();
+        match poll(&mut watched, Some(&timeout)) {
+            Ok(_) | Err(Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let is_ready = |at: usize| watched.get(at).is_some_and(|it| !it.revents().is_empty());
+        let (is_pipe_ready, has_complaint) =
+            (has_pipe && is_ready(0), is_ready(usize::from(has_pipe)));
+        if let Some(errors) = self.errors.as_mut().filter(|_| has_complaint) {
+            let mut part = [0; COMPLAINT_BYTES_MAX];
+            match errors.read(&mut part)? {
+                0 => self.errors = None,
+                length => self.complaints.extend(
+                    part[..length]
+                        .iter()
+                        .take(COMPLAINT_BYTES_MAX - self.complaints.len()),
+                ),
+            }
+        }
+        Ok(is_pipe_ready)
+    }
+}
+
+impl Read for Process {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while !self.poll(PollFlags::IN, Duration::MAX)? {}
+        self.output.read(buffer)
+    }
+}
+
+impl Write for Process {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        loop {
+            match self
+                .input
+                .as_mut()
+                .ok_or(ErrorKind::BrokenPipe)?
+                .write(bytes)
+            {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    self.poll(PollFlags::OUT, Duration::MAX)?
+                }
+                written => return written,
+            };
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both calls fail only if the process has already ended.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,106 @@
+//! The sandbox that a child puts around itself. It needs no privilege, and also holds for root and inside another sandbox.
+
+#[cfg(target_os = "linux")]
+mod linux;
+
+use std::fmt;
+use std::path::Path;
+
+use minicbor::{Decode, Encode};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+const MEMORY_BYTES_MAX: u64 = 2 << 30;
+
+/// A part of the sandbox, which a system may lack.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Protection {
+    /// A child opens no file, except that `pdftotext` reads its libraries and data.
+    #[n(0)]
+    Files,
+    /// A child has only the system calls for computing: no sockets, processes or signals.
+    #[n(1)]
+    SystemCalls,
+    /// A child has limited memory, and writes neither files nor core dumps.
+    #[n(2)]
+    Limits,
+    /// A child dies with its parent, even in the middle of a file.
+    #[n(3)]
+    Lifetime,
+}
+
+impl fmt::Display for Protection {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Protection::Files => "file rules (Landlock)",
+            Protection::SystemCalls => "a system call filter (seccomp)",
+            Protection::Limits => "resource limits",
+            Protection::Lifetime => "termination with the parent",
+        })
+    }
+}
+
+/// Restricts the calling thread for good, and returns what is missing. The thread may still execute `program`.
+pub(crate) fn enter(program: Option<&Path>) -> Vec<Protection> {
+    let limits = [
+        (Resource::Core, 0),
+        (Resource::Fsize, 0),
+        (Resource::Nproc, 0),
+        (Resource::As, MEMORY_BYTES_MAX),
+    ];
+    let is_limited = limits.map(|(resource, limit)| lower(resource, limit)) == [true; 4];
+    let mut missing = restrict(program);
+    missing.extend((!is_limited).then_some(Protection::Limits));
+    missing
+}
+
+/// A lower limit of an outer sandbox stays.
+fn lower(resource: Resource, limit: u64) -> bool {
+    let limit = Some(
+        getrlimit(resource)
+            .current
+            .map_or(limit, |it| it.min(limit)),
+    );
+    setrlimit(
+        resource,
+        Rlimit {
+            current: limit,
+            maximum: limit,
+        },
+    )
+    .is_ok()
+}
+
+#[cfg(target_os = "linux")]
+fn restrict(program: Option<&Path>) -> Vec<Protection> {
+    use rustix::process::{Signal, set_parent_process_death_signal};
+    let applied = [
+        (
+            Protection::Lifetime,
+            set_parent_process_death_signal(Some(Signal::KILL)).is_ok(),
+        ),
+        (
+            Protection::Files,
+            linux::restrict_files(program).unwrap_or(false),
+        ),
+        // Last, because the filter refuses the calls above.
+        (
+            Protection::SystemCalls,
+            linux::restrict_calls(program.is_some()).is_ok(),
+        ),
+    ];
+    applied
+        .into_iter()
+        .filter(|it| !it.1)
+        .map(|it| it.0)
+        .collect()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn restrict(_: Option<&Path>) -> Vec<Protection> {
+    vec![
+        Protection::Lifetime,
+        Protection::Files,
+        Protection::SystemCalls,
+    ]
+}

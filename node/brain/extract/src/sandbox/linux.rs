@@ -1,0 +1,139 @@
+//! Landlock and seccomp. The filter lists what is allowed; every other call fails with *operation not permitted*.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use landlock::{
+    ABI, Access, AccessFs, Ruleset, RulesetAttr, RulesetCreatedAttr, RulesetError, RulesetStatus,
+    path_beneath_rules,
+};
+use seccompiler::{
+    BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition,
+    SeccompFilter, SeccompRule,
+};
+
+/// What `pdftotext` reads: libraries, and the tables of encodings.
+const PROGRAM_FILES: [&str; 8] = [
+    "/lib",
+    "/lib64",
+    "/usr/lib",
+    "/usr/lib64",
+    "/usr/local/lib",
+    "/etc/ld.so.cache",
+    "/usr/share/poppler",
+    "/usr/local/share/poppler",
+];
+
+/// What a parser needs: its pipes, memory, and a way to end.
+const COMPUTING: &[i64] = &[
+    libc::SYS_read,
+    libc::SYS_readv,
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_close,
+    libc::SYS_brk,
+    libc::SYS_mmap,
+    libc::SYS_mremap,
+    libc::SYS_munmap,
+    libc::SYS_mprotect,
+    libc::SYS_madvise,
+    libc::SYS_futex,
+    libc::SYS_sched_yield,
+    libc::SYS_getrandom,
+    libc::SYS_clock_gettime,
+    libc::SYS_getpid,
+    libc::SYS_gettid,
+    libc::SYS_rt_sigaction,
+    libc::SYS_rt_sigprocmask,
+    libc::SYS_rt_sigreturn,
+    libc::SYS_sigaltstack,
+    libc::SYS_restart_syscall,
+    libc::SYS_exit,
+    libc::SYS_exit_group,
+];
+
+/// What a program also needs to start, and to read its data.
+const LOADING: &[i64] = &[
+    libc::SYS_execve,
+    libc::SYS_dup3,
+    libc::SYS_fstat,
+    libc::SYS_newfstatat,
+    libc::SYS_statx,
+    libc::SYS_faccessat,
+    libc::SYS_getdents64,
+    libc::SYS_lseek,
+    libc::SYS_pread64,
+    libc::SYS_set_tid_address,
+    libc::SYS_set_robust_list,
+    libc::SYS_rseq,
+    libc::SYS_uname,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_arch_prctl,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_access,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_dup2,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_stat,
+];
+
+/// The calls that open a file, with the position of their flags.
+const OPENING: &[(i64, u8)] = &[
+    (libc::SYS_openat, 2),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_open, 1),
+];
+
+/// Returns whether the kernel enforces the rules. The filter covers the rights that the first Landlock lacks.
+pub(super) fn restrict_files(program: Option<&Path>) -> Result<bool, RulesetError> {
+    let readable = program
+        .into_iter()
+        .flat_map(|it| PROGRAM_FILES.into_iter().map(Path::new).chain([it]));
+    let status = Ruleset::default()
+        .handle_access(AccessFs::from_all(ABI::V3))?
+        .create()?
+        .add_rules(path_beneath_rules(readable, AccessFs::from_read(ABI::V3)))?
+        .restrict_self()?;
+    Ok(status.ruleset != RulesetStatus::NotEnforced)
+}
+
+pub(super) fn restrict_calls(runs_program: bool) -> Result<(), seccompiler::Error> {
+    seccompiler::apply_filter(&filter(runs_program)?)
+}
+
+fn filter(runs_program: bool) -> Result<BpfProgram, BackendError> {
+    let only_if = |argument, comparison, value: i32| {
+        let condition = SeccompCondition::new(
+            argument,
+            SeccompCmpArgLen::Dword,
+            comparison,
+            value.unsigned_abs().into(),
+        )?;
+        SeccompRule::new(vec![condition]).map(|it| vec![it])
+    };
+    let mut allowed: BTreeMap<_, _> = COMPUTING.iter().map(|it| (*it, Vec::new())).collect();
+    // The higher commands can direct signals at other processes.
+    allowed.insert(
+        libc::SYS_fcntl,
+        only_if(1, SeccompCmpOp::Le, libc::F_GETFL)?,
+    );
+    if runs_program {
+        allowed.extend(LOADING.iter().map(|it| (*it, Vec::new())));
+        let writing =
+            (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC).unsigned_abs();
+        for (call, flags) in OPENING {
+            allowed.insert(
+                *call,
+                only_if(*flags, SeccompCmpOp::MaskedEq(writing.into()), 0)?,
+            );
+        }
+    }
+    let refused = SeccompAction::Errno(libc::EPERM.unsigned_abs());
+    SeccompFilter::new(
+        allowed,
+        refused,
+        SeccompAction::Allow,
+        std::env::consts::ARCH.try_into()?,
+    )?
+    .try_into()
+}

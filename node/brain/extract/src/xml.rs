@@ -1,0 +1,115 @@
+//! Reads XML. It expands no declared entity and loads nothing.
+
+use quick_xml::Reader;
+use quick_xml::escape::{resolve_xml_entity, unescape};
+use quick_xml::events::{BytesStart, Event};
+use redlatch_brain_model::{Extraction, Outcome};
+
+use crate::bounds::{self, ITEMS_MAX, one_line, section};
+use crate::text::LineFinder;
+
+/// A part of a document. The names of elements have no prefix.
+pub(crate) enum Item<'a> {
+    Open(&'a str, &'a BytesStart<'a>),
+    Close(&'a str),
+    Text(&'a str),
+    /// A reference to an entity that XML itself does not define.
+    Entity,
+}
+
+/// Calls `visit` with each item and the offset of its first byte. A syntax error ends the walk with its offset.
+pub(crate) fn walk(text: &str, mut visit: impl FnMut(Item<'_>, usize)) -> Result<(), usize> {
+    let mut reader = Reader::from_str(text);
+    reader.config_mut().expand_empty_elements = true;
+    let mut depth = 0_usize;
+    loop {
+        let at = usize::try_from(reader.buffer_position()).unwrap_or(usize::MAX);
+        match reader.read_event().map_err(|_| at)? {
+            Event::Start(tag) => {
+                depth += 1;
+                visit(Item::Open(tag.local_name().into_inner(), &tag), at);
+            }
+            Event::End(tag) => {
+                depth = depth.checked_sub(1).ok_or(at)?;
+                visit(Item::Close(tag.local_name().into_inner()), at);
+            }
+            Event::Text(part) => visit(Item::Text(&part), at),
+            Event::CData(part) => visit(Item::Text(&part), at),
+            Event::GeneralRef(name) => match name.resolve_char_ref().map_err(|_| at)? {
+                Some(letter) => visit(Item::Text(letter.encode_utf8(&mut [0; 4])), at),
+                None => visit(
+                    resolve_xml_entity(&name).map_or(Item::Entity, Item::Text),
+                    at,
+                ),
+            },
+            Event::Eof if depth > 0 => return Err(at),
+            Event::Eof => return Ok(()),
+            _ => {}
+        }
+    }
+}
+
+/// The value of the first attribute whose full name `is_wanted` accepts.
+pub(crate) fn find_attribute(
+    tag: &BytesStart<'_>,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Option<String> {
+    let mut attributes = tag.attributes();
+    let found = attributes
+        .with_checks(false)
+        .map_while(Result::ok)
+        .find(|it| is_wanted(it.key.0))?;
+    Some(unescape(&found.value).map_or_else(|_| found.value.to_string(), String::from))
+}
+
+/// The value of an attribute with any prefix.
+pub(crate) fn attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
+    find_attribute(tag, |it| it.rsplit(':').next() == Some(name))
+}
+
+/// The root element and its children are the sections. An attribute `id` or `name` names a section.
+pub(crate) fn read(text: &str) -> Extraction {
+    let mut read = Extraction::empty(Outcome::Ingested, "parsed");
+    let mut lines = LineFinder::new(text);
+    let (mut depth, mut open, mut has_entity) = (0, Vec::new(), false);
+    let walked = walk(text, |item, at| match item {
+        Item::Open(element, tag) => {
+            depth += 1;
+            if depth <= 2 && read.symbols.len() <= ITEMS_MAX {
+                let name = attribute(tag, "id")
+                    .or_else(|| attribute(tag, "name"))
+                    .filter(|it| !it.trim().is_empty());
+                let mut part =
+                    section(name.as_deref().unwrap_or(element), lines.line(at), u32::MAX);
+                part.signature = one_line(&format!("<{}>", &**tag));
+                open.push((depth, read.symbols.len()));
+                bounds::push(&mut read.symbols, part);
+            }
+        }
+        Item::Close(_) => {
+            if let Some((_, index)) = open.pop_if(|it| it.0 == depth) {
+                // An empty element closes after its last byte.
+                let is_empty = text
+                    .as_bytes()
+                    .get(..at)
+                    .is_some_and(|it| it.ends_with(b"/>"));
+                read.symbols[index].lines.last = lines.line(at - usize::from(is_empty));
+            }
+            depth -= 1;
+        }
+        Item::Entity => has_entity = true,
+        Item::Text(_) => {}
+    });
+    if let Err(at) = walked {
+        (read.outcome, read.reason) = (
+            Outcome::Degraded,
+            format!("syntax error on line {}", lines.line(at)),
+        );
+    } else if has_entity {
+        (read.outcome, read.reason) = (
+            Outcome::Degraded,
+            "its entities are not expanded".to_owned(),
+        );
+    }
+    read
+}
