@@ -32,6 +32,8 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "proto/base/src/world.rs",
             "proto/base/src/world/",
             "raft/src/log/runtime.rs",
+            // The deadline of a parser's process, which the simulator does not run.
+            "node/brain/extract/src/process.rs",
         ],
         instead: "redlatch_link::world::Monotonic",
     },
@@ -76,6 +78,8 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "proto/service/src/diagnostics/endpoint.rs",
             // This thread tells people what the blocked process waits for.
             "proto/base/src/waiting.rs",
+            // The brain's parsers die with the thread that starts them.
+            "node/brain/extract/src/pool.rs",
         ],
         instead: "redlatch_link::world::spawn: system threads do not exist in the simulated world",
     },

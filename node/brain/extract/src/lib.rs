@@ -21,6 +21,8 @@ mod pdf;
 mod pool;
 mod process;
 mod provider;
+#[cfg(test)]
+mod samples;
 mod sandbox;
 mod text;
 mod xml;

@@ -133,3 +133,6 @@ impl Extractor for Parsers {
         Ok(bounds::apply(read, bytes))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -143,3 +143,6 @@ pub fn parse_only(path: &str, bytes: &[u8]) -> bool {
         _ => false,
     }
 }
+
+#[cfg(test)]
+mod tests;

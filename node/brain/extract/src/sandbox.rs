@@ -72,7 +72,7 @@ fn lower(resource: Resource, limit: u64) -> bool {
 }
 
 #[cfg(target_os = "linux")]
-fn restrict(program: Option<&Path>) -> Vec<Protection> {
+pub(crate) fn restrict(program: Option<&Path>) -> Vec<Protection> {
     use rustix::process::{Signal, set_parent_process_death_signal};
     let applied = [
         (
@@ -97,7 +97,7 @@ fn restrict(program: Option<&Path>) -> Vec<Protection> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn restrict(_: Option<&Path>) -> Vec<Protection> {
+pub(crate) fn restrict(_: Option<&Path>) -> Vec<Protection> {
     vec![
         Protection::Lifetime,
         Protection::Files,

@@ -331,6 +331,11 @@ impl<'t> Walk<'t> {
     /// The number of lines with comments, attributes and decorators directly above a definition.
     fn preamble_lines(&self, owner: Node<'_>) -> usize {
         let end = line_start(owner);
+        let left = self.text.get(end..owner.start_byte()).unwrap_or_default();
+        // The lines belong to an outer or earlier definition on the same line.
+        if left.len() > SIGNATURE_COLUMN_MAX || left.contains(['{', '(', ',', ';']) {
+            return 0;
+        }
         let above = self.text.get(
             self.text
                 .floor_char_boundary(end.saturating_sub(HEAD_BYTES_MAX))..end,
