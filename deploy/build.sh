@@ -4,8 +4,8 @@
 #   deploy/build.sh [product|release] [OPTION]...      options go to cargo
 #
 #   (nothing)   every binary in the dev profile, with those that only tests run
-#   product     the five binaries of the product in the dev profile, with unoptimised services, for the demo
-#   release     the same five as the packages contain them, in the release profile
+#   product     the product's binaries except the brain in the dev profile, with unoptimised services, for the demo
+#   release     all binaries that the packages contain, in the release profile
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 cd "$REDLATCH_ROOT"
@@ -20,7 +20,7 @@ case "${1:-}" in
         cargo build "${product[@]}" "${@:2}"
         ;;
     release)
-        cargo build --release --locked "${product[@]}" "${@:2}"
+        cargo build --release --locked "${product[@]}" -p redlatch-brain "${@:2}"
         echo "build: the binaries are in $CARGO_TARGET_DIR/release" >&2
         ;;
     # redlatch-sim has binaries only in the simulated world; deploy/sim.sh builds them.

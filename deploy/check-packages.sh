@@ -21,7 +21,7 @@ fail() {
     exit 1
 }
 
-for package in redlatch redlatch-{node,verifier,sentinel,actuator,runner}; do
+for package in redlatch redlatch-{node,verifier,sentinel,actuator,runner,brain}; do
     file="$(echo "$work/${package}"_*.deb)"
     dpkg-deb --extract "$file" "$root"
     dpkg-deb --control "$file" "$work/control"
@@ -58,7 +58,7 @@ done
 mistakes() {
     local found
     found="$(systemd-analyze verify --man=no --root="$root" redlatch-gate@service.service \
-        redlatch-backup.{service,timer} redlatch-{node,verifier,sentinel,actuator,runner,relay}.service 2>&1 || true)"
+        redlatch-backup.{service,timer} redlatch-{node,verifier,sentinel,actuator,runner,brain,relay}.service 2>&1 || true)"
     grep -E ':[0-9]+: |not executable|lacks|more than one' <<< "$found"
 }
 if systemd-analyze verify --help 2>/dev/null | grep -q -- --root; then
@@ -69,4 +69,4 @@ if systemd-analyze verify --help 2>/dev/null | grep -q -- --root; then
         "$root/usr/share/doc/redlatch-verifier/examples/beside-a-node.conf"
     if mistakes; then fail "systemd finds mistakes in beside-a-node.conf"; fi
 fi
-echo "check-packages: 5 packages are complete"
+echo "check-packages: 7 packages are complete"

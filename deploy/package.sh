@@ -27,7 +27,7 @@ if ! command -v dpkg-deb >/dev/null 2>&1; then
     exit 2
 fi
 
-processes=(node verifier sentinel actuator runner)
+processes=(node verifier sentinel actuator runner brain)
 if [ -z "$binaries" ]; then
     deploy/build.sh release
     binaries="$CARGO_TARGET_DIR/release"
@@ -147,6 +147,9 @@ for process in "${processes[@]}"; do
     if [ "$process" = runner ]; then
         put 644 "usr/share/doc/$name/examples/providers" deploy/providers/*
         needs="$needs, git, bubblewrap (>= 0.8), util-linux"
+    fi
+    if [ "$process" = brain ]; then
+        needs="$needs, git"$'\nSuggests: poppler-utils'
     fi
     package "$name" "$needs" "$process of a redlatch organism"
 done

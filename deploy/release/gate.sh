@@ -113,7 +113,7 @@ gate_baseline() {
     mkdir -p "$root/etc"
     touch "$root"/etc/{shadow,gshadow}
     in_root --install "$candidate"/*.deb
-    for it in node verifier sentinel actuator runner; do
+    for it in node verifier sentinel actuator runner brain; do
         grep "^redlatch-$it:" "$root/etc/passwd"
         "redlatch-$it" --version
     done

@@ -33,7 +33,7 @@ const BREAK_BUBBLEWRAP: usize = 3;
 const RUNS_COMMANDS: &str = "Type=oneshot";
 /// Line for processes that become ready only after their peers.
 const START_WITHOUT_TIMEOUT: &str = "TimeoutStartSec=infinity";
-/// System calls for the sandbox of the verifier's external programs.
+/// System calls for the sandbox of the verifier's external programs and of the brain's parsers.
 const SANDBOX: &str =
     "SystemCallFilter=landlock_create_ruleset landlock_add_rule landlock_restrict_self seccomp";
 /// Groups of system calls that units may name. systemd 252 (Debian 12) knows them, and ignores
@@ -52,7 +52,7 @@ fn lines_for_binary(unit: &str, binary: &str) -> Vec<&'static str> {
     if binary != "redlatch" {
         lines.push(START_WITHOUT_TIMEOUT);
     }
-    if binary == "redlatch-verifier" {
+    if ["redlatch-verifier", "redlatch-brain"].contains(&binary) {
         lines.push(SANDBOX);
     }
     if values(unit, "ReadWritePaths")

@@ -185,7 +185,8 @@ async fn get_decided(
                 }
             ));
         }
-        let approved = development::approve(folder, client.deadline(), approvers, intent, &rules);
+        let approved =
+            crate::approvers::approve(folder, client.deadline(), approvers, intent, &rules);
         let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved)
         else {
             return finish(client, folder, newcomer, admission).await;

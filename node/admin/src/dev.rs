@@ -4,6 +4,7 @@
 //! stops them. If one process ends, the others continue, as in a real cluster. Ctrl-C or a closed terminal stops all of
 //! them. Closing only standard output stops nothing, so a script can read the addresses and let the processes run.
 
+mod brain;
 mod child;
 mod crew;
 mod project;
@@ -28,7 +29,7 @@ use redlatch_terminal::{Common, Done, check_not_copied};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::found::configs::EFFECTOR_FILE;
+use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE};
 use crate::found::init;
 use crate::found::provider::{REVIEWER, WORKER};
 use crate::services::{binary, page};
@@ -52,6 +53,9 @@ pub struct DevArguments {
     /// Also run an effector with the definitions in this file or folder. Its realm is `ops`.
     #[arg(long, value_name = "PATH")]
     actions: Option<PathBuf>,
+    /// Also run the brain's service, and let the clients ask it. It serves all paths, unless the constitution lists some.
+    #[arg(long)]
+    brain: bool,
     /// How long the processes may take to become ready, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     ready_within: u64,
@@ -120,6 +124,13 @@ const EFFECTOR: ProcessKind = ProcessKind {
     place: "clients",
     file: EFFECTOR_FILE,
     binary: "redlatch",
+};
+/// The brain's service. It starts after its admission.
+const BRAIN: ProcessKind = ProcessKind {
+    role: "brain",
+    place: "clients",
+    file: BRAIN_FILE,
+    binary: "redlatch-brain",
 };
 /// The realm of the effector that `--actions` adds.
 const EFFECTOR_REALM: &str = "ops";
@@ -240,6 +251,7 @@ fn start_child(name: &str, binary: &Path, file: &Path, folder: &Path) -> Result<
     match file.file_name().and_then(|it| it.to_str()) {
         Some(FORGE_FILE) => command.args(["--config", "gate.toml", "gate", "relay"]),
         Some(EFFECTOR_FILE) => command.args(["--config", "gate.toml", "effect", "serve"]),
+        Some(BRAIN_FILE) => command.args(["serve", "--config"]).arg(&file),
         _ => command.arg("--config").arg(&file),
     };
     Child::start(name, command, folder)
@@ -253,6 +265,9 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         .as_deref()
         .map(|it| it.canonicalize().map_err(FileError::io("read", it)))
         .transpose()?;
+    if arguments.brain {
+        binary(BRAIN.binary)?;
+    }
     let crew = arguments.crew.members(folder, &environment::text)?;
     if init::is_empty(folder)? {
         let mut shape = arguments.shape.clone();
@@ -284,7 +299,17 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         if let Some(actions) = &actions {
             add_effector(folder, actions).await?;
         }
-        processes.extend(start_kinds(folder, &[RELAY, EFFECTOR])?);
+        if arguments.brain {
+            brain::add(folder, operator).await?;
+        }
+        processes.extend(start_kinds(folder, &[RELAY, EFFECTOR, BRAIN])?);
+        if let Some(process) = processes
+            .iter_mut()
+            .find(|it| arguments.brain && it.role == BRAIN.role)
+        {
+            process.until_ready(ready).await?;
+            brain::announce(folder, process)?;
+        }
         print_running(folder, &processes, common.output).map(|_| true)
     };
     let is_running = tokio::select! {

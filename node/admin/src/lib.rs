@@ -20,6 +20,7 @@
 
 pub mod admit;
 mod advised;
+mod approvers;
 pub mod dev;
 pub mod doctor;
 pub mod found;

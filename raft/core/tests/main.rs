@@ -13,6 +13,7 @@ mod bindings;
 mod blocks;
 mod boot;
 mod bounds;
+mod brain;
 mod calls;
 mod chain;
 mod changes;

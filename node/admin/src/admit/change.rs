@@ -41,7 +41,7 @@ pub struct Options {
     /// Realm of an effector in which the party acts; may be repeated. With an effector, NAME=HOST:PORT adds its realm.
     #[arg(long = "realm", value_name = "NAME[=HOST:PORT]", value_parser = realm)]
     pub realms: Vec<(Name, Option<Text>)>,
-    /// Agent or runner that may act on the new repository or realm; may be repeated. Persons and operators always may.
+    /// Agent, runner or brain that may act on the new repository or realm; may be repeated. Persons and operators always may.
     #[arg(long = "for", value_name = "SUBJECT")]
     pub subjects: Vec<SubjectId>,
     /// The node or verifier whose place the newcomer takes.

@@ -4,40 +4,31 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use futures::future::try_join_all;
-use redlatch_client::approve::Approve;
-use redlatch_client::in_force::InForce;
 use redlatch_client::propose::key_record;
-use redlatch_client::{Client, Failure, Reporter, authenticator};
+use redlatch_client::{Client, Failure, authenticator};
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_model::config::NodeConfig;
-use redlatch_terminal::Common;
-use redlatch_types::records::ActorKind;
-use redlatch_types::{IntentDigest, SubjectId};
+use redlatch_types::SubjectId;
 
 use super::change::Newcomer;
-use crate::dev;
-use crate::found::configs::EFFECTOR_FILE;
-use crate::found::configs::HostSettings;
-use crate::found::configs::Repository;
+use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, HostSettings, Repository};
 use crate::found::enrol::enrol_locally;
 use crate::found::enrolment::{Enrolment, PartyRole, check_name};
 use crate::found::init::configs::listen;
 use crate::found::init::runner::Sandbox;
 use crate::found::install::public_file::PublicFile;
-
-/// How long an approval may take to come into force.
-const APPROVAL_TIMEOUT: Duration = Duration::from_secs(120);
+use crate::{approvers, dev};
 
 /// A new party in the folder of a development organism.
 pub(super) struct LocalParty {
     folder: PathBuf,
     host: IpAddr,
     diagnostics: SocketAddr,
+    /// A free port for the callers of a brain.
+    port: u16,
     /// The founding persons whose authenticators are files.
     pub(super) approvers: Vec<SubjectId>,
 }
@@ -82,56 +73,16 @@ pub(super) fn enrol(
     }
     let (mut newcomer, ports) = (Newcomer::new(enrolment, passkeys), listen()?);
     newcomer.node_ports = [ports.peers.port(), ports.clients.port()];
-    let persons = client
-        .genesis
-        .subjects
-        .iter()
-        .filter(|it| it.actor_kind == ActorKind::Human)
-        .map(|it| it.subject_id.clone());
-    let has_file = |it: &SubjectId| {
-        organism
-            .join("clients")
-            .join(it.as_str())
-            .join(authenticator::FILE)
-            .exists()
-    };
     Ok((
         newcomer,
         LocalParty {
             folder,
             host,
             diagnostics: ports.diagnostics,
-            approvers: persons.filter(has_file).collect(),
+            port: ports.clients.port(),
+            approvers: approvers::in_folder(organism, client),
         },
     ))
-}
-
-/// Approves an intent as so many of these persons as the rules require.
-pub(super) async fn approve(
-    organism: Option<&Path>,
-    deadline: Duration,
-    persons: &[&SubjectId],
-    intent: IntentDigest,
-    rules: &InForce,
-) -> Result<(), Failure> {
-    let Some(organism) = organism else {
-        return Ok(());
-    };
-    let required =
-        usize::try_from(rules.constitution.human_approvals_required).unwrap_or(usize::MAX);
-    let request = Approve {
-        intent,
-        wait: APPROVAL_TIMEOUT,
-        event_id: None,
-    };
-    let approvals = persons.iter().take(required).map(async |person| {
-        let client = Common::of_folder(organism)
-            .client(person.as_str())?
-            .with_deadline(deadline)
-            .with_reporter(Reporter::default());
-        client.approve(&request, |_: &_, _: &_| Ok(true)).await
-    });
-    try_join_all(approvals).await.map(drop)
 }
 
 /// The peer address of every node in the folder, by name. `None` for a production organism.
@@ -167,17 +118,23 @@ impl LocalParty {
         Ok(Some((sandbox, repositories.collect())))
     }
 
-    /// Writes the party's files. Returns its configuration file, and the next step.
-    pub(super) fn install(
-        &self,
-        party: &Enrolment,
-        public: &PublicFile,
-    ) -> Result<(PathBuf, String), Failure> {
+    /// The first repository, where the first verifier finds it.
+    fn first_repository(&self) -> Result<Repository, Failure> {
+        let file = self.folder.join("../../verifiers/v1/verifier.toml");
+        let config: serde_json::Value = config::load(&Sources::none().file(&file))?;
+        let setting = |key: &str| config["evaluate"]["git"][key].as_str().unwrap_or_default();
+        Ok(Repository {
+            name: setting("repository").to_owned(),
+            source: setting("source").into(),
+        })
+    }
+
+    fn settings(&self, party: &Enrolment) -> Result<HostSettings, Failure> {
         let has_authenticator = party.role == PartyRole::Person;
         let runner = self
             .first_runner()?
             .filter(|_| party.role == PartyRole::Runner);
-        let host = HostSettings {
+        Ok(HostSettings {
             data: if party.role.has_seat() {
                 "./data"
             } else {
@@ -185,7 +142,11 @@ impl LocalParty {
             }
             .into(),
             listen: self.host,
-            repositories: runner.iter().flat_map(|(_, it)| it.clone()).collect(),
+            repositories: match party.role {
+                PartyRole::Brain => vec![self.first_repository()?],
+                _ => runner.iter().flat_map(|(_, it)| it.clone()).collect(),
+            },
+            brain_port: Some(self.port),
             runner: runner.map(|(it, _)| ("./state".into(), it)),
             provider: None,
             git_hosts: Vec::new(),
@@ -194,7 +155,16 @@ impl LocalParty {
                 true => Path::new(".").join(authenticator::FILE),
                 false => PathBuf::new(),
             },
-        };
+        })
+    }
+
+    /// Writes the party's files. Returns its configuration file, and the next step.
+    pub(super) fn install(
+        &self,
+        party: &Enrolment,
+        public: &PublicFile,
+    ) -> Result<(PathBuf, String), Failure> {
+        let host = self.settings(party)?;
         for (name, bytes) in public.files(party, &self.folder, &host, None)? {
             file::replace_file(&self.folder.join(name), &bytes, Access::Public)?;
         }
@@ -228,6 +198,7 @@ impl LocalParty {
                     file("runner.toml")
                 ),
             ),
+            PartyRole::Brain => (BRAIN_FILE, "restart redlatch dev with --brain".to_owned()),
             _ => (
                 "client.toml",
                 format!("add --as {} to a command", party.name),

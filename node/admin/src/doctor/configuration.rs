@@ -39,7 +39,7 @@ pub(crate) struct Kind {
 }
 
 /// All kinds.
-static KINDS: [Kind; 7] = [
+static KINDS: [Kind; 8] = [
     Kind {
         file: "node.toml",
         service: Some("redlatch-node"),
@@ -99,6 +99,14 @@ static KINDS: [Kind; 7] = [
         reload: Some("systemctl try-reload-or-restart redlatch-runner"),
         data: "data",
         roles: &[Role::Runner, Role::Client],
+        calls: &[("nodes", Role::Node)],
+    },
+    Kind {
+        file: "brain.toml",
+        service: Some("redlatch-brain"),
+        reload: Some("systemctl reload redlatch-brain"),
+        data: "data",
+        roles: &[Role::Brain],
         calls: &[("nodes", Role::Node)],
     },
     Kind {

@@ -24,6 +24,7 @@ use redlatch_model::config::{
 use redlatch_service::logs::Logs;
 use redlatch_types::Digest;
 use redlatch_types::records::GenesisV1;
+use serde::Serialize;
 
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
@@ -36,6 +37,8 @@ use crate::found::init::verifiers::{self, Candidates, GitHost};
 
 /// The file beside `gate.toml` that makes a gate an effector.
 pub(crate) const EFFECTOR_FILE: &str = "effector.toml";
+/// The configuration of the brain's service.
+pub(crate) const BRAIN_FILE: &str = "brain.toml";
 
 /// Pinned public keys of all seats: the section `[tls.pins]`.
 pub(crate) type Pins = BTreeMap<String, Vec<String>>;
@@ -108,6 +111,8 @@ pub(crate) mod port {
     pub(super) const ACTUATOR_DIAGNOSTICS: u16 = 7702;
     pub(super) const GATE_DIAGNOSTICS: u16 = 7802;
     pub(super) const RUNNER_DIAGNOSTICS: u16 = 7902;
+    pub(super) const BRAIN: u16 = 7950;
+    pub(super) const BRAIN_DIAGNOSTICS: u16 = 7952;
 }
 
 /// `host:port` of all seats with this role, by name.
@@ -213,6 +218,8 @@ pub(crate) struct HostSettings {
     pub(crate) git_hosts: Vec<GitHost>,
     /// The address for diagnostics of a node or gate, if it is not the usual one.
     pub(crate) diagnostics: Option<SocketAddr>,
+    /// The port of a brain, if it is not the usual one.
+    pub(crate) brain_port: Option<u16>,
     /// A person's software authenticator. Empty in production.
     pub(crate) authenticator: PathBuf,
     /// The data folder and the sandbox of a runner service. `None` if the party has no such service.
@@ -324,6 +331,11 @@ pub(crate) fn print(
         }
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
+        PartyRole::Brain => {
+            let clients = public(host.brain_port.unwrap_or(port::BRAIN));
+            let listen = [clients, local(port::BRAIN_DIAGNOSTICS)];
+            (BRAIN_FILE, print_brain(files, around, host, listen)?)
+        }
         PartyRole::Runner => return print_runner(client(files, addresses), host),
         PartyRole::Agent if host.provider.is_some() => {
             return print_runner(client(files, addresses), host);
@@ -367,6 +379,44 @@ fn print_gate(
     Ok(printed)
 }
 
+/// The brain's configuration file. Missing keys get the service's default.
+#[derive(Serialize)]
+struct BrainToml {
+    data: PathBuf,
+    genesis: PathBuf,
+    policy: PathBuf,
+    nodes: BTreeMap<String, String>,
+    repositories: BTreeMap<String, RepositoryAddress>,
+    listen: BTreeMap<&'static str, SocketAddr>,
+    tls: Tls,
+}
+
+fn print_brain(
+    files: ProcessFiles,
+    around: &Surroundings<'_>,
+    host: &HostSettings,
+    [clients, diagnostics]: [SocketAddr; 2],
+) -> Result<String, Failure> {
+    // This refuses an unknown repository.
+    candidates(around, host)?;
+    Ok(config::print(&BrainToml {
+        data: files.data,
+        genesis: files.genesis,
+        policy: files.policy,
+        nodes: around.addresses.nodes.clone(),
+        repositories: sources(host),
+        listen: BTreeMap::from([("clients", clients), ("diagnostics", diagnostics)]),
+        tls: files.tls,
+    })?)
+}
+
+/// Path or URL of each repository for which the host has one.
+fn sources(host: &HostSettings) -> BTreeMap<String, RepositoryAddress> {
+    let known = host.repositories.iter().filter(|it| !is_unset(&it.source));
+    let address = |it: &Repository| RepositoryAddress(it.source.display().to_string());
+    known.map(|it| (it.name.clone(), address(it))).collect()
+}
+
 /// The files of a runner, worker or reviewer: for the tool, and for the service.
 fn print_runner(
     mut client: ClientConfig,
@@ -375,15 +425,7 @@ fn print_runner(
     let diagnostics = host
         .diagnostics
         .unwrap_or((Ipv4Addr::LOCALHOST, port::RUNNER_DIAGNOSTICS).into());
-    let known = host.repositories.iter().filter(|it| !is_unset(&it.source));
-    client.repositories = known
-        .map(|it| {
-            (
-                it.name.clone(),
-                RepositoryAddress(it.source.display().to_string()),
-            )
-        })
-        .collect();
+    client.repositories = sources(host);
     let mut printed = vec![("client.toml", with_checksum(&config::print(&client)?))];
     if let Some((state, sandbox)) = host.runner.clone() {
         let service = runner::config(ClientConfig { state, ..client }, sandbox, diagnostics);

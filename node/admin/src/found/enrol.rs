@@ -166,7 +166,11 @@ fn add_place(enrolment: &mut Enrolment, arguments: &Enrol) -> Result<(), Failure
         return match given.iter().find(|(_, is_given)| *is_given) {
             None => Ok(()),
             Some((option, _)) => {
-                let text = format!("the role {role} has no {option}: no other party calls it");
+                let why = match role {
+                    PartyRole::Brain => "its callers name it in their configuration",
+                    _ => "no other party calls it",
+                };
+                let text = format!("the role {role} has no {option}: {why}");
                 Err(usage(text).hint("repeat the command without this option"))
             }
         };

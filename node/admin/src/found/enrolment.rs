@@ -46,6 +46,7 @@ pub enum PartyRole {
     Runner,
     Operator,
     Person,
+    Brain,
 }
 
 impl PartyRole {
@@ -65,6 +66,7 @@ impl PartyRole {
             PartyRole::Runner => Some(ActorKind::Runner),
             PartyRole::Operator => Some(ActorKind::Operator),
             PartyRole::Person => Some(ActorKind::Human),
+            PartyRole::Brain => Some(ActorKind::Brain),
         }
     }
 
@@ -79,6 +81,7 @@ impl PartyRole {
             PartyRole::Gate => Role::Gate,
             PartyRole::Runner => Role::Runner,
             PartyRole::Operator => Role::Operator,
+            PartyRole::Brain => Role::Brain,
         }
     }
 
@@ -104,6 +107,7 @@ impl fmt::Display for PartyRole {
             PartyRole::Runner => "runner",
             PartyRole::Operator => "operator",
             PartyRole::Person => "person",
+            PartyRole::Brain => "brain",
         })
     }
 }

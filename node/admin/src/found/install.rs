@@ -47,6 +47,9 @@ const DATA: &str = "/var/lib/redlatch/data";
 const STAGING: &str = ".install";
 /// Ending of the new version of a configuration file that a person has changed.
 const NEW_VERSION: &str = ".new";
+/// What the operator of a new brain does next.
+const START_BRAIN: &str = "systemctl enable --now --no-block redlatch-brain; it serves nothing until persons approve \
+    redlatch propose brain --path PATTERN";
 
 /// Options of `redlatch install`.
 #[derive(Args, Default)]
@@ -68,7 +71,7 @@ pub struct Install {
     /// enrolled address.
     #[arg(long, value_name = "IP")]
     pub listen: Option<IpAddr>,
-    /// A repository that a verifier judges or a runner service uses, and the path or URL from which it fetches candidates; may be
+    /// A repository that a verifier judges, or a runner service or a brain uses, and the path or URL from which it fetches candidates; may be
     /// repeated. For a gate, the repository that it protects.
     #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
     pub repository: Vec<Repository>,
@@ -267,7 +270,8 @@ impl<'a> Installation<'a> {
             )
             .hint("repeat the command without this option"));
         }
-        let is_service = party.role.has_seat() || party.role == PartyRole::Gate;
+        let is_service =
+            party.role.has_seat() || matches!(party.role, PartyRole::Gate | PartyRole::Brain);
         let data = match &arguments.data {
             Some(data) => absolute(data)?,
             None if is_service => DATA.into(),
@@ -337,6 +341,7 @@ impl<'a> Installation<'a> {
             repositories: self.arguments.repository.clone(),
             git_hosts: self.arguments.git_hosts()?,
             diagnostics: None,
+            brain_port: None,
             authenticator: PathBuf::new(),
         };
         self.public.files(
@@ -354,7 +359,9 @@ impl<'a> Installation<'a> {
         if let Some(address) = known {
             return Ok(address);
         }
-        if matches!(self.public, PublicFile::Admission(it) if it.record.effector_port.is_some()) {
+        if self.party.role == PartyRole::Brain
+            || matches!(self.public, PublicFile::Admission(it) if it.record.effector_port.is_some())
+        {
             return Ok(Ipv4Addr::UNSPECIFIED.into());
         }
         if !self.party.role.has_seat() || self.is_renewal && !self.arguments.has_settings() {
@@ -439,7 +446,7 @@ impl<'a> Installation<'a> {
                     repo.as_ref(),
                 ],
             ),
-            None if role.has_seat() => (
+            None if role.has_seat() || role == PartyRole::Brain => (
                 format!("redlatch-{role}"),
                 vec!["config".as_ref(), "check".as_ref()],
             ),
@@ -455,6 +462,7 @@ impl<'a> Installation<'a> {
             command.env_remove(name);
         }
         command
+            .args((role == PartyRole::Brain).then_some("serve"))
             .arg("--config")
             .arg(self.folder.join(format!("{role}.toml")))
             .args(words)
@@ -493,6 +501,8 @@ impl<'a> Installation<'a> {
                     "redlatch --config {folder}/gate.toml gate install --repo PATH, or for a forge: gate connect URL"
                 )
             }
+            PartyRole::Brain if self.is_renewal => "systemctl reload redlatch-brain".to_owned(),
+            PartyRole::Brain => START_BRAIN.to_owned(),
             PartyRole::Runner if !self.is_renewal => {
                 "systemctl enable --now redlatch-runner".to_owned()
             }
@@ -558,6 +568,7 @@ impl<'a> Installation<'a> {
                 "when an operator has started the organism: systemctl enable --now redlatch-runner"
                     .to_owned()
             }
+            PartyRole::Brain => format!("when an operator has started the organism: {START_BRAIN}"),
             PartyRole::Agent => format!(
                 "when an operator has started the organism: redlatch --config {folder}/client.toml status"
             ),

@@ -26,7 +26,7 @@ pub(crate) fn signing_key(party: u8, purpose: u8) -> SigningKey {
     SigningKey::from_seed([100 + 3 * party + purpose; 32])
 }
 
-fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
+pub(crate) fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
     let keys = role.key_names().iter().zip(0..);
     let keys = keys.map(|(purpose, at)| {
         let key = signing_key(number, at).public_key();

@@ -36,6 +36,10 @@ impl Host {
     /// The first host with this role, in an organism that was created at this time.
     fn founded_at(role: PartyRole, created_at: u64) -> Host {
         let mut plan = samples::plan();
+        if role == PartyRole::Brain {
+            let number = u8::try_from(plan.parties.len() + 1).expect("few parties");
+            plan.parties.push(samples::party(number, role, "brain"));
+        }
         let mut parties = plan.parties.iter_mut().zip(1..);
         let (party, number) = parties
             .find(|(party, _)| party.role == role)
@@ -197,6 +201,22 @@ fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
     assert_eq!(service["worker"]["provider"], "claude");
     assert_eq!(service["repositories"]["shop"], "/srv/shop.git");
     assert!(service["reviewer"].is_null());
+}
+
+#[test]
+fn a_brain_gets_its_repositories_and_its_port_but_no_signing_key() {
+    let host = Host::new(PartyRole::Brain);
+    let with = |text| Install {
+        repository: vec![repository(text).expect("a repository")],
+        ..host.arguments()
+    };
+    host.assert_refused(&with("web=/srv/web.git"), "no repository named web");
+    host.install_with(&with("shop=/srv/shop.git"))
+        .expect("installed");
+    let service: serde_json::Value = host.config("brain.toml");
+    assert_eq!(service["repositories"]["shop"], "/srv/shop.git");
+    assert_eq!(service["listen"]["clients"], "0.0.0.0:7950");
+    assert!(service["signing_key"].is_null() && !host.path("client.toml").exists());
 }
 
 /// The journal begins only with the words of all persons. So no person waits for the beginning.
