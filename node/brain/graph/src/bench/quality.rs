@@ -1,0 +1,313 @@
+//! Asks the snapshot of each task's parent, and scores the answers of the brain and of the baselines.
+
+use std::collections::BTreeSet;
+
+use redlatch_brain_model::{Impact, Seek, SymbolKind, Verdict};
+use serde::{Deserialize, Serialize};
+
+use super::Bench;
+use super::ripgrep::Ripgrep;
+use super::tasks::{self, Task, is_source};
+use crate::error::Error;
+
+use crate::ingest::Paths;
+use crate::query::Weights;
+use crate::snapshot::{self, FileId, Snapshot};
+use crate::view::View;
+use crate::words;
+
+const SEEK_FILES: u32 = 5;
+const IMPACT_FILES: usize = 10;
+/// So that one large deletion does not decide the result.
+const DELETED_PER_TASK: usize = 3;
+
+/// What a sample has asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Question {
+    /// `seek` with the task's subject.
+    Subject,
+    /// `impact` of one modified file.
+    Impact,
+    /// `seek` with a deleted symbol.
+    Deleted,
+    /// `seek` with a subject of another repository.
+    Unrelated,
+}
+
+/// One question and its result.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Sample {
+    /// The kind of the question.
+    pub question: Question,
+    /// The task. The snapshot of its parent has answered.
+    pub commit: String,
+    /// The words or the file.
+    pub input: String,
+    /// The right files.
+    pub expected: Vec<String>,
+    /// The brain's first source files, even if it has abstained.
+    pub found: Vec<String>,
+    /// The brain's verdict.
+    pub verdict: Verdict,
+    /// 0 to 1. Abstaining gives 1 if there is no right file, and else 0.
+    pub score: f64,
+    /// The score of BM25 alone, or for an impact that of co-change alone.
+    pub baseline: Option<f64>,
+    /// The score of ripgrep, if it is installed.
+    pub ripgrep: Option<f64>,
+    /// Whether the first five hits of `seek`, with documents and other files, have a right file.
+    pub is_shown: bool,
+    /// Whether the subject has a compound name that the parent defines.
+    pub is_findable: bool,
+}
+
+/// The samples of one clone.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Run {
+    /// The clone's name.
+    pub name: String,
+    /// Its newest commit that counts.
+    pub commit: String,
+    /// The number of files in the last snapshot.
+    pub files: usize,
+    /// The samples, oldest task first.
+    pub samples: Vec<Sample>,
+}
+
+impl Bench<'_> {
+    /// Runs the newest `count` tasks. The subjects of `unrelated` are questions without an answer.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if a clone has no task, or if both share one. Failures of `rg` and of an ingest.
+    pub fn quality(
+        &self,
+        name: &str,
+        count: usize,
+        unrelated: Option<&Bench<'_>>,
+    ) -> Result<Run, Error> {
+        let tasks = tasks::newest(self.repository, self.head, count)?;
+        let foreign = match unrelated {
+            Some(other) => tasks::newest(other.repository, other.head, count)?,
+            None => Vec::new(),
+        };
+        if let Some(shared) = foreign
+            .first()
+            .filter(|it| self.repository.resolve(&it.commit.to_string()).is_ok())
+        {
+            return Err(Error::Invalid(format!(
+                "{name} and the unrelated clone both have the commit {}: name another project",
+                shared.commit
+            )));
+        }
+        let (mut ripgrep, mut samples) = (Ripgrep::new()?, Vec::new());
+        let (mut previous, mut asked) = (None, BTreeSet::new());
+        for (done, task) in tasks.iter().enumerate() {
+            (self.progress)(done, tasks.len());
+            let snapshot = self
+                .ingest(task.parent, &Paths::all(), previous.as_ref())?
+                .0;
+            ripgrep.copy(
+                self.repository,
+                snapshot.files().iter().filter(|it| is_source(&it.path)),
+            )?;
+            let view = View {
+                repository: self.repository,
+                snapshot: &snapshot,
+                generation: 1,
+                extractor: self.extractor,
+            };
+            let exam = Exam {
+                view,
+                task,
+                ripgrep: &ripgrep,
+            };
+            samples.push(exam.subject()?);
+            samples.extend(exam.impact()?);
+            if let Some(previous) = &previous {
+                samples.extend(exam.deleted(previous, &mut asked)?);
+            }
+            if let Some(other) = foreign.get(done) {
+                samples.push(exam.seek(Question::Unrelated, &other.subject, &[])?);
+            }
+            previous = Some(snapshot);
+        }
+        let files = previous.map_or(0, |it| it.files().len());
+        Ok(Run {
+            name: name.to_owned(),
+            commit: self.head.to_string(),
+            files,
+            samples,
+        })
+    }
+}
+
+/// One task with the snapshot of its parent.
+struct Exam<'a> {
+    view: View<'a>,
+    task: &'a Task,
+    ripgrep: &'a Ripgrep,
+}
+
+impl Exam<'_> {
+    fn first_sources(&self, ranking: Vec<(FileId, u32)>, count: usize) -> Vec<String> {
+        let paths = ranking.into_iter().map(|it| self.view.path(it.0));
+        paths
+            .filter(|it| is_source(it))
+            .take(count)
+            .map(str::to_owned)
+            .collect()
+    }
+
+    fn best(&self, words: &str, weights: &Weights) -> Result<Vec<String>, Error> {
+        Ok(self.first_sources(self.view.ranking(words, weights)?, SEEK_FILES as usize))
+    }
+
+    fn seek(&self, question: Question, words: &str, expected: &[String]) -> Result<Sample, Error> {
+        let answer = self.view.seek(&Seek {
+            words: words.to_owned(),
+            limit: Some(SEEK_FILES),
+        })?;
+        let found = self.best(words, &Weights::MIXED)?;
+        let is_right = match answer.verdict {
+            Verdict::Abstain => expected.is_empty(),
+            Verdict::Act | Verdict::Verify => found.iter().any(|it| expected.contains(it)),
+        };
+        Ok(Sample {
+            question,
+            commit: self.task.commit.to_string(),
+            input: words.to_owned(),
+            expected: expected.to_vec(),
+            found,
+            verdict: answer.verdict,
+            score: is_right.into(),
+            baseline: None,
+            ripgrep: None,
+            is_shown: answer
+                .hits
+                .iter()
+                .any(|it| expected.contains(&it.anchor.path)),
+            is_findable: false,
+        })
+    }
+
+    fn subject(&self) -> Result<Sample, Error> {
+        let Task {
+            subject, modified, ..
+        } = self.task;
+        let by_words = self
+            .best(subject, &Weights::BM25)?
+            .iter()
+            .any(|it| modified.contains(it));
+        let by_matches = self
+            .ripgrep
+            .ranking(subject)?
+            .iter()
+            .take(SEEK_FILES as usize)
+            .any(|path| modified.iter().any(|it| it == path));
+        Ok(Sample {
+            baseline: Some(by_words.into()),
+            ripgrep: self.ripgrep.is_installed.then_some(by_matches.into()),
+            is_findable: self.is_findable()?,
+            ..self.seek(Question::Subject, subject, modified)?
+        })
+    }
+
+    fn is_findable(&self) -> Result<bool, Error> {
+        let snapshot = self.view.snapshot;
+        for name in words::identifiers(&self.task.subject).filter(|it| words::is_compound(it)) {
+            for file in snapshot.definitions(name)? {
+                if snapshot
+                    .extraction(file)?
+                    .symbols
+                    .iter()
+                    .any(|it| it.name == name)
+                {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// The commit's id chooses the given file, so neither code nor tests are preferred.
+    fn impact(&self) -> Result<Option<Sample>, Error> {
+        let (commit, mut expected) = (self.task.commit.to_string(), self.task.modified.clone());
+        let input = expected.remove(snapshot::slot(&commit, expected.len()));
+        let Some(file) = self
+            .view
+            .snapshot
+            .find(&input)
+            .filter(|_| !expected.is_empty())
+        else {
+            return Ok(None);
+        };
+        let related = |weights| {
+            Ok::<_, Error>(self.first_sources(self.view.related(file, weights)?, IMPACT_FILES))
+        };
+        let recall = |found: &[String]| {
+            expected.iter().filter(|it| found.contains(it)).count() as f64 / expected.len() as f64
+        };
+        let verdict = self
+            .view
+            .impact(&Impact {
+                target: input.clone(),
+                limit: Some(1),
+            })?
+            .verdict;
+        let found = related(&Weights::MIXED)?;
+        Ok(Some(Sample {
+            question: Question::Impact,
+            score: if verdict == Verdict::Abstain {
+                0.0
+            } else {
+                recall(&found)
+            },
+            baseline: Some(recall(&related(&Weights::CO_CHANGE)?)),
+            commit,
+            input,
+            expected,
+            found,
+            verdict,
+            ripgrep: None,
+            is_shown: false,
+            is_findable: false,
+        }))
+    }
+
+    /// Asks for functions and types of the `previous` snapshot that no source file has any more.
+    fn deleted(
+        &self,
+        previous: &Snapshot,
+        asked: &mut BTreeSet<String>,
+    ) -> Result<Vec<Sample>, Error> {
+        let (snapshot, mut samples) = (self.view.snapshot, Vec::new());
+        for (id, file) in previous
+            .files()
+            .iter()
+            .enumerate()
+            .filter(|it| is_source(&it.1.path))
+        {
+            let kept = match snapshot.find(&file.path) {
+                Some(now) if snapshot.files()[now].blob == file.blob => continue,
+                Some(now) => snapshot.extraction(now)?.symbols,
+                None => Vec::new(),
+            };
+            for symbol in previous.extraction(id)?.symbols {
+                let name = symbol.name;
+                if samples.len() < DELETED_PER_TASK
+                    && matches!(symbol.kind, SymbolKind::Function | SymbolKind::Type)
+                    && words::identifiers(&name).eq([name.as_str()])
+                    && !asked.contains(&name)
+                    && kept.iter().all(|it| it.name != name)
+                    && snapshot.definitions(&name)?.is_empty()
+                    && !self.ripgrep.has(&name)?
+                {
+                    samples.push(self.seek(Question::Deleted, &name, &[])?);
+                    asked.insert(name);
+                }
+            }
+        }
+        Ok(samples)
+    }
+}

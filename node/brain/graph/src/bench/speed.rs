@@ -1,0 +1,316 @@
+//! Times queries as whole processes, and ingests beside parsing alone.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+use std::{fmt, fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::Bench;
+use super::report::{Gate, write_gates, write_table};
+use super::ripgrep::Ripgrep;
+use super::statistics::percentile;
+use super::tasks::{self, Task, is_source};
+use crate::error::Error;
+use crate::git::Blob;
+use crate::ingest::{Paths, Timing, threads};
+use crate::snapshot::Snapshot;
+
+/// Of this many commits of one file, the median counts.
+const SMALL_COMMITS: usize = 5;
+
+/// What the benchmark cannot do in its own process, or without a parser.
+pub struct Programs<'a> {
+    /// Runs the program with a query, `seek` or `north`, and its words. All calls share one cache.
+    pub query: &'a dyn Fn(&str, &str) -> io::Result<()>,
+    /// Runs [`Bench::cost`] in a new process.
+    pub cost: &'a dyn Fn(usize) -> io::Result<Cost>,
+    /// Only parses a file, given its path and its bytes.
+    pub parse: fn(&str, &[u8]) -> bool,
+}
+
+/// What one ingest has cost.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Cost {
+    /// The files of the snapshot.
+    pub files: usize,
+    /// The whole time.
+    pub total_ms: f64,
+    /// The part for the history.
+    pub history_ms: f64,
+    /// The part for resolving references.
+    pub references_ms: f64,
+    /// The peak memory of the process and of its running children. Only Linux tells it.
+    pub peak_kib: Option<u64>,
+}
+
+impl Cost {
+    fn of((snapshot, timing): &(Snapshot, Timing)) -> Cost {
+        Cost {
+            files: snapshot.files().len(),
+            total_ms: millis(timing.files + timing.history + timing.references),
+            history_ms: millis(timing.history),
+            references_ms: millis(timing.references),
+            peak_kib: None,
+        }
+    }
+}
+
+/// The times of one clone.
+#[derive(Debug, Serialize)]
+pub struct Speed {
+    /// The targets.
+    pub gates: Vec<Gate>,
+    /// The threads of an ingest, and of parsing alone.
+    pub threads: usize,
+    /// The first ingest.
+    pub first: Cost,
+    /// The first ingest of every tenth file.
+    pub tenth: Cost,
+    /// The ingest of a commit that changes one file, if a task is such a commit.
+    pub one_file: Option<Cost>,
+    /// Parsing the source files, which are in memory.
+    pub parse_ms: f64,
+    /// Each warm `seek`.
+    pub seek_ms: Vec<f64>,
+    /// Each warm `north`.
+    pub north_ms: Vec<f64>,
+    /// `rg` for the same words, if it is installed.
+    pub ripgrep_ms: Vec<f64>,
+}
+
+fn millis(time: Duration) -> f64 {
+    time.as_secs_f64() * 1e3
+}
+
+fn timed<T, E>(work: impl FnOnce() -> Result<T, E>) -> Result<f64, E> {
+    let began = Instant::now();
+    work().map(|_| millis(began.elapsed()))
+}
+
+fn peak_kib(process: &str) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    let own: u64 = status
+        .split_once("VmHWM:")?
+        .1
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()?;
+    let threads = fs::read_dir(format!("/proc/{process}/task"))
+        .ok()?
+        .flatten();
+    let children: String = threads
+        .filter_map(|it| fs::read_to_string(it.path().join("children")).ok())
+        .collect();
+    Some(
+        own + children
+            .split_whitespace()
+            .filter_map(peak_kib)
+            .sum::<u64>(),
+    )
+}
+
+impl Bench<'_> {
+    /// Ingests one of `every` files from nothing. The peak memory means something only in a new process.
+    ///
+    /// # Errors
+    /// As [`crate::ingest`].
+    pub fn cost(&self, every: usize) -> Result<Cost, Error> {
+        let paths = if every > 1 {
+            let chosen: BTreeSet<String> = self
+                .repository
+                .entries(self.head)?
+                .into_iter()
+                .step_by(every)
+                .map(|it| it.path)
+                .collect();
+            Paths::new(vec![format!("1 of {every}")], move |path| {
+                chosen.contains(path)
+            })
+        } else {
+            Paths::all()
+        };
+        let cost = Cost::of(&self.ingest(self.head, &paths, None)?);
+        Ok(Cost {
+            peak_kib: peak_kib("self"),
+            ..cost
+        })
+    }
+
+    /// Measures the ingests, and the queries for the subjects of the newest `count` tasks.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if the clone has no task. Failures of `rg`, of the programs and of an ingest.
+    pub fn speed(&self, count: usize, programs: &Programs<'_>) -> Result<Speed, Error> {
+        let tasks = tasks::newest(self.repository, self.head, count)?;
+        let failed = Error::io("run the brain");
+        // This ingest also brings git's files into memory for those that are measured.
+        let snapshot = self.ingest(self.head, &Paths::all(), None)?.0;
+        let mut ripgrep = Ripgrep::new()?;
+        ripgrep.copy(
+            self.repository,
+            snapshot.files().iter().filter(|it| it.outcome.is_read()),
+        )?;
+        let mut speed = Speed {
+            gates: Vec::new(),
+            threads: threads(),
+            first: (programs.cost)(1).map_err(&failed)?,
+            tenth: (programs.cost)(10).map_err(&failed)?,
+            parse_ms: self.parse_time(&snapshot, programs)?,
+            one_file: self.one_file(&tasks, snapshot)?,
+            seek_ms: Vec::new(),
+            north_ms: Vec::new(),
+            ripgrep_ms: Vec::new(),
+        };
+        (programs.query)("seek", "warm").map_err(&failed)?;
+        ripgrep.search("warm")?;
+        for (done, task) in tasks.iter().enumerate() {
+            (self.progress)(done, tasks.len());
+            let query = |name| timed(|| (programs.query)(name, &task.subject)).map_err(&failed);
+            speed.seek_ms.push(query("seek")?);
+            if ripgrep.is_installed {
+                speed
+                    .ripgrep_ms
+                    .push(timed(|| ripgrep.search(&task.subject))?);
+            }
+            speed.north_ms.push(query("north")?);
+        }
+        speed.gates = speed.judge();
+        Ok(speed)
+    }
+
+    fn parse_time(&self, snapshot: &Snapshot, programs: &Programs<'_>) -> Result<f64, Error> {
+        let mut files = Vec::new();
+        for file in snapshot
+            .files()
+            .iter()
+            .filter(|it| it.outcome.is_read() && is_source(&it.path))
+        {
+            if let Blob::Bytes(bytes) = self.repository.read(file.blob)? {
+                files.push((file.path.clone(), bytes));
+            }
+        }
+        let began = Instant::now();
+        let (next, parse) = (AtomicUsize::new(0), programs.parse);
+        let work = || {
+            while let Some((path, bytes)) = files.get(next.fetch_add(1, Ordering::Relaxed)) {
+                parse(path, bytes);
+            }
+        };
+        std::thread::scope(|scope| (0..threads()).for_each(|_| drop(scope.spawn(work))));
+        Ok(millis(began.elapsed()))
+    }
+
+    fn one_file(&self, tasks: &[Task], mut snapshot: Snapshot) -> Result<Option<Cost>, Error> {
+        let (paths, mut costs) = (Paths::all(), Vec::new());
+        for task in tasks
+            .iter()
+            .rev()
+            .filter(|it| it.touched == 1)
+            .take(SMALL_COMMITS)
+        {
+            snapshot = self.ingest(task.parent, &paths, Some(&snapshot))?.0;
+            costs.push(Cost::of(&self.ingest(
+                task.commit,
+                &paths,
+                Some(&snapshot),
+            )?));
+        }
+        costs.sort_by(|a, b| a.total_ms.total_cmp(&b.total_ms));
+        Ok(costs.get(costs.len() / 2).copied())
+    }
+}
+
+impl Speed {
+    pub(super) fn judge(&self) -> Vec<Gate> {
+        let at_most = |measure, value: Option<f64>, bound: f64, unit| {
+            Gate::new(
+                measure,
+                &format!("at most {bound} {unit}"),
+                value.map(|it| (format!("{it:.1} {unit}"), it <= bound)),
+            )
+        };
+        let medians = percentile(&self.seek_ms, 50).zip(percentile(&self.ripgrep_ms, 50));
+        let (first, tenth) = (self.first, self.tenth);
+        let memory = first
+            .peak_kib
+            .zip(tenth.peak_kib)
+            .map(|(all, part)| all as f64 / part as f64);
+        vec![
+            Gate::new(
+                "warm seek beside rg, median",
+                "faster",
+                medians.map(|(seek, rg)| (format!("{seek:.1} ms beside {rg:.1} ms"), seek < rg)),
+            ),
+            at_most("warm seek, p95", percentile(&self.seek_ms, 95), 100.0, "ms"),
+            at_most(
+                "warm north, p95",
+                percentile(&self.north_ms, 95),
+                500.0,
+                "ms",
+            ),
+            at_most(
+                "first ingest beside parsing alone",
+                Some(first.total_ms / self.parse_ms),
+                3.0,
+                "times",
+            ),
+            at_most(
+                "one-file commit beside the first ingest",
+                self.one_file.map(|it| 100.0 * it.total_ms / first.total_ms),
+                5.0,
+                "%",
+            ),
+            at_most(
+                "time at ten times the files",
+                Some(first.total_ms / tenth.total_ms),
+                12.0,
+                "times",
+            ),
+            at_most("memory at ten times the files", memory, 12.0, "times"),
+        ]
+    }
+}
+
+impl fmt::Display for Speed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let row = |name: &str, cost: Cost| {
+            let mut cells = vec![name.to_owned(), cost.files.to_string()];
+            cells.extend(
+                [cost.total_ms, cost.history_ms, cost.references_ms].map(|it| format!("{it:.0}")),
+            );
+            cells.push(
+                cost.peak_kib
+                    .map_or(String::new(), |it| (it / 1024).to_string()),
+            );
+            cells
+        };
+        let mut rows = vec![
+            row("first", self.first),
+            row("first, every tenth file", self.tenth),
+        ];
+        rows.extend(self.one_file.map(|it| row("one-file commit", it)));
+        write_table(
+            f,
+            &[
+                "ingest",
+                "files",
+                "total ms",
+                "history ms",
+                "references ms",
+                "peak MiB",
+            ],
+            rows,
+        )?;
+        writeln!(
+            f,
+            "\nParsing alone takes {:.0} ms. Threads: {}. Questions: {}.\n",
+            self.parse_ms,
+            self.threads,
+            self.seek_ms.len()
+        )?;
+        write_gates(f, &self.gates)
+    }
+}
