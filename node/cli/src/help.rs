@@ -12,7 +12,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Work",
         &[
-            "land", "check", "block", "mission", "release", "gate", "intent", "propose", "effect",
+            "land", "check", "brain", "block", "mission", "release", "gate", "intent", "propose",
+            "effect",
         ],
     ),
     ("Connect an agent", &["attach", "mcp", "serve", "hook"]),

@@ -15,6 +15,7 @@ mod advice;
 mod approve;
 mod autonomy;
 mod block;
+mod brain;
 mod check;
 #[cfg(test)]
 mod digest_tests;
@@ -35,6 +36,7 @@ mod snapshot;
 mod status;
 mod trust_policy;
 
+#[cfg(any(test, not(feature = "host")))]
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -44,10 +46,10 @@ use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_admin::{admit, dev, doctor, found};
 use redlatch_client::Failure;
-use redlatch_client::answer::Failed;
 #[cfg(feature = "host")]
 use redlatch_lab::{bench, chaos, demo};
 use redlatch_link::{exit, private_memory};
+use redlatch_terminal::output::{asks_for_json, refuse};
 use redlatch_terminal::{CommandLine, Common, Done, output, pasted};
 
 /// Decide, record and stop actions that cannot be undone.
@@ -180,6 +182,8 @@ enum Command {
         #[command(subcommand)]
         command: block::BlockCommand,
     },
+    /// Ask where things are in a repository, what a change reaches, and what others have learned.
+    Brain(brain::Brain),
     /// Work on missions, which advance only on proof.
     Mission {
         #[command(subcommand)]
@@ -256,6 +260,11 @@ fn arguments() -> Arguments {
     match Arguments::from_arg_matches(&matches) {
         Ok(mut arguments) => {
             arguments.common.command_line = CommandLine::of(&command, &matches);
+            // Clap does not read the options after the brain's first word.
+            if matches!(arguments.command, Command::Brain(_)) && asks_for_json(std::env::args_os())
+            {
+                arguments.common.output = output::Format::Json;
+            }
             arguments
         }
         Err(error) => refuse(&error.format(&mut command)),
@@ -277,32 +286,6 @@ fn quick_command() -> clap::Command {
 /// The whole command line of the tool.
 fn command() -> clap::Command {
     help::grouped(pasted::accept_pasted_ids(Arguments::command()))
-}
-
-/// Ends the process with clap's message. A caller who asked for JSON also gets the failure in JSON.
-fn refuse(error: &clap::Error) -> ! {
-    if error.use_stderr() && asks_for_json(std::env::args_os()) {
-        let text = error.to_string();
-        // The usage follows after an empty line. Without a command, the text is the help.
-        let cause = text
-            .split("\n\n")
-            .next()
-            .and_then(|it| it.strip_prefix("error: "));
-        let failure = Failure::new(
-            exit::ExitCode::Usage,
-            cause.unwrap_or("a command is missing"),
-        );
-        output::print_failure(&failure.hint("run it with --help"), None::<&Failed>);
-    }
-    error.exit()
-}
-
-/// Whether a command line that clap has refused contains `-o json`, in any spelling.
-fn asks_for_json(words: impl Iterator<Item = OsString>) -> bool {
-    let words: Vec<OsString> = words.take_while(|it| it != "--").collect();
-    let is_whole = |it: &OsString| it == "-ojson" || it == "-o=json" || it == "--output=json";
-    let is_pair = |it: &[OsString]| (it[0] == "-o" || it[0] == "--output") && it[1] == "json";
-    words.iter().any(is_whole) || words.windows(2).any(is_pair)
 }
 
 fn main() -> ExitCode {
@@ -346,6 +329,7 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::Admit(arguments) => admin::found::admit(&arguments, &common).await,
         Command::Install(arguments) => admin::host::install(&arguments, &common),
         Command::Block { command } => block::run(command, &common).await,
+        Command::Brain(_) => brain::run(),
         Command::Check { command } => check::run(command, &common).await,
         Command::Dev(arguments) => dev::run(&arguments, &common).await,
         Command::Doctor(arguments) => admin::host::doctor(&arguments, &common).await,

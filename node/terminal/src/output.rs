@@ -8,6 +8,7 @@
 //! Some commands also write a file that the user names. If that file is standard output, the answer goes to standard
 //! error, so the two never mix.
 
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -75,6 +76,32 @@ pub fn print_failure(failure: &Failure, answer: Option<&impl Answer>) {
         }
     }
     let _ = write_answer(&format!("{}\n", Value::Object(members)));
+}
+
+/// Ends the process with clap's message. A caller who asked for JSON also gets the failure in JSON.
+pub fn refuse(error: &clap::Error) -> ! {
+    if error.use_stderr() && asks_for_json(std::env::args_os()) {
+        let text = error.to_string();
+        // The usage follows after an empty line. Without a command, the text is the help.
+        let cause = text
+            .split("\n\n")
+            .next()
+            .and_then(|it| it.strip_prefix("error: "));
+        let failure = Failure::new(
+            ExitCode::Usage,
+            cause.unwrap_or("a command is missing"),
+        );
+        print_failure(&failure.hint("run it with --help"), None::<&Failed>);
+    }
+    error.exit()
+}
+
+/// Whether a command line that clap has refused contains `-o json`, in any spelling.
+pub fn asks_for_json(words: impl Iterator<Item = OsString>) -> bool {
+    let words: Vec<OsString> = words.take_while(|it| it != "--").collect();
+    let is_whole = |it: &OsString| it == "-ojson" || it == "-o=json" || it == "--output=json";
+    let is_pair = |it: &[OsString]| (it[0] == "-o" || it[0] == "--output") && it[1] == "json";
+    words.iter().any(is_whole) || words.windows(2).any(is_pair)
 }
 
 fn write_answer(text: &str) -> Result<Reader, Failure> {
