@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::context::Door;
-use crate::operations::{self, call, inspect, landing, mission};
+use crate::operations::{self, brain, call, inspect, landing, mission};
 use crate::reply::{Arguments, Next, Reply, State};
 use crate::words::{Key, usage};
 
@@ -47,16 +47,21 @@ pub(crate) enum Effect {
     Proposes,
     /// It proposes a call of an effector. Others decide it.
     Calls,
+    /// It only reads, from the brain.
+    Asks,
+    /// It writes to the brain, and permits nothing.
+    Stores,
 }
 
 impl Effect {
     pub(crate) fn word(self) -> &'static str {
         match self {
-            Effect::Reads => "reads",
+            Effect::Reads | Effect::Asks => "reads",
             Effect::Continues => "continues",
             Effect::Records => "records",
             Effect::Proposes => "proposes",
             Effect::Calls => "calls",
+            Effect::Stores => "stores",
         }
     }
 
@@ -80,8 +85,8 @@ pub(crate) struct Operation {
     start: Box<Start>,
 }
 
-pub(crate) static CATALOG: LazyLock<[Operation; 13]> = LazyLock::new(|| {
-    use Effect::{Calls, Continues, Proposes, Reads, Records};
+pub(crate) static CATALOG: LazyLock<[Operation; 21]> = LazyLock::new(|| {
+    use Effect::{Asks, Calls, Continues, Proposes, Reads, Records, Stores};
     [
         Operation::new(
             "status",
@@ -161,6 +166,54 @@ pub(crate) static CATALOG: LazyLock<[Operation; 13]> = LazyLock::new(|| {
             mission::update,
             "Claims a step of your mission, reports something unforeseen, or ends the mission.",
         ),
+        Operation::new(
+            "north",
+            Asks,
+            brain::north,
+            "Says where to start a task: the best files and symbols, with notes and locks. Abstains if it does not know.",
+        ),
+        Operation::new(
+            "seek",
+            Asks,
+            brain::seek,
+            "Finds files, symbols, sections and notes by words or by a name. It sees only what is committed.",
+        ),
+        Operation::new(
+            "context",
+            Asks,
+            brain::context,
+            "Reads source, with the signatures of its neighbours, its tests and its notes.",
+        ),
+        Operation::new(
+            "impact",
+            Asks,
+            brain::impact,
+            "Lists what a change reaches: dependants, tests, documents, and files that usually change along.",
+        ),
+        Operation::new(
+            "remember",
+            Stores,
+            brain::remember,
+            "Keeps a signed note for later agents and persons. Also locks, trails, and reports of wrong answers.",
+        ),
+        Operation::new(
+            "recall",
+            Asks,
+            brain::recall,
+            "Lists notes and other records, or shows one with its history.",
+        ),
+        Operation::new(
+            "prove",
+            Stores,
+            brain::prove,
+            "Gives the impact of a target, and a mark that lets `apply` change its file once within ten minutes.",
+        ),
+        Operation::new(
+            "apply",
+            Stores,
+            brain::apply,
+            "Previews a patch. With a message, it uses up your mark for each touched file, and creates a commit on no branch.",
+        ),
     ]
 });
 
@@ -173,7 +226,12 @@ fn schema_of<T: JsonSchema>() -> Arguments {
     let settings = SchemaSettings::draft2020_12()
         .with(|it| (it.inline_subschemas, it.meta_schema) = (true, None));
     // Hosts warn about formats that they do not know, such as `uint16`.
-    let without_formats = RecursiveTransform(|it: &mut Schema| drop(it.remove("format")));
+    let without_formats = RecursiveTransform(|it: &mut Schema| {
+        // Without its format, only a maximum says which numbers the type refuses.
+        if it.remove("format").is_some_and(|it| it == "uint32") && it.get("maximum").is_none() {
+            it.insert("maximum".to_owned(), u32::MAX.into());
+        }
+    });
     let mut schema = settings
         .with_transform(without_formats)
         .into_generator()
@@ -216,6 +274,8 @@ impl Operation {
             }))
         };
         let mut input = schema_of::<I>();
+        // The operation has its own text.
+        input.remove("description");
         // Some hosts refuse an object without this member.
         input
             .entry("properties")
@@ -281,10 +341,14 @@ impl Operation {
     }
 
     async fn run(&self, door: Arc<Door>, running: Running) -> Reply<Value> {
+        let works_without_nodes = match self.effect {
+            Effect::Reads | Effect::Asks => true,
+            // Without a service, a write changes only the caller's clone.
+            Effect::Stores => door.client.config().brain.is_empty(),
+            _ => false,
+        };
         match door.check_agent(IDENTITY_TIMEOUT).await {
-            Err(failure)
-                if failure.code != ExitCode::Unavailable || self.effect != Effect::Reads =>
-            {
+            Err(failure) if failure.code != ExitCode::Unavailable || !works_without_nodes => {
                 return failure.into();
             }
             _ => {}
@@ -294,7 +358,7 @@ impl Operation {
             .code
             .as_deref()
             .is_some_and(|it| CODES_OF_STOPS.contains(&it));
-        if may_be_stop {
+        if may_be_stop && !matches!(self.effect, Effect::Asks | Effect::Stores) {
             match door.client.own_stop().await {
                 Ok(Some(OwnStop::Covers(_))) => {
                     (reply.state, reply.next) = (State::Stopped, Next::stopped())

@@ -17,6 +17,7 @@ use redlatch_types::Digest;
 use redlatch_types::records::{ActorKind, Ingress};
 use tokio::sync::{Mutex, Semaphore, watch};
 
+use crate::questions::Questions;
 use crate::words::usage;
 
 /// How long the nodes may delay the start or the end of a server.
@@ -49,6 +50,9 @@ pub(crate) struct Door {
     pub(crate) activity: watch::Sender<String>,
     /// The cases so far, so that only the first count reads the whole journal.
     pub(crate) ledger: Mutex<Ledger>,
+    /// The global options, with absolute paths. The brain gets them too.
+    pub(crate) options: Common,
+    pub(crate) questions: Questions,
     ingress: Ingress,
     instance: Digest,
     /// Whether the nodes have said that the key is an agent's.
@@ -62,9 +66,8 @@ impl Door {
         common: &Common,
         ingress: Ingress,
     ) -> Result<Arc<Door>, Failure> {
-        let client = absolute(common)?
-            .client("agent")?
-            .with_reporter(Reporter::default());
+        let common = absolute(common)?;
+        let client = common.client("agent")?.with_reporter(Reporter::default());
         client.key()?;
         if options.source.as_os_str() != "." {
             std::env::set_current_dir(&options.source)
@@ -77,6 +80,8 @@ impl Door {
             activity: watch::Sender::new("connected".to_owned()),
             ingress,
             ledger: Mutex::default(),
+            options: common,
+            questions: Questions::default(),
             instance: random(),
             is_agent: AtomicBool::new(false),
         };

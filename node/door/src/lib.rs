@@ -19,6 +19,7 @@ mod host;
 mod input;
 mod mcp;
 mod operations;
+mod questions;
 mod reply;
 mod rest;
 mod words;

@@ -117,9 +117,12 @@ struct Tools(Arc<Door>);
 
 fn tool(operation: &Operation) -> Tool {
     let hints = ToolAnnotations::new()
-        .read_only(operation.effect == Effect::Reads)
+        .read_only(matches!(operation.effect, Effect::Reads | Effect::Asks))
         .destructive(matches!(operation.effect, Effect::Proposes | Effect::Calls))
-        .idempotent(!matches!(operation.effect, Effect::Records | Effect::Calls));
+        .idempotent(!matches!(
+            operation.effect,
+            Effect::Records | Effect::Calls | Effect::Stores
+        ));
     Tool::new(operation.name, operation.about, operation.input.clone())
         .with_raw_output_schema(Arc::new(operation.output.clone()))
         .with_annotations(hints)

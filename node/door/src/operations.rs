@@ -1,5 +1,6 @@
 //! What the operations of the catalog do.
 
+pub(crate) mod brain;
 pub(crate) mod call;
 pub(crate) mod inspect;
 pub(crate) mod landing;

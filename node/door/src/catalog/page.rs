@@ -10,7 +10,7 @@ agent](../guides/agents.md) explains their answers, and `redlatch serve --openap
 generated from `node/door/src/catalog.rs`.
 
 An operation *reads*, *records* something in the journal, *proposes* an action that others decide, *calls* an
-effector after such a decision, or *continues* a proposal.
+effector after such a decision, *continues* a proposal, or *stores* something in the brain.
 ";
 
 fn kind(schema: &Value) -> String {
@@ -85,4 +85,15 @@ fn every_schema_stands_alone_and_refuses_unknown_arguments() {
             operation.input["properties"].get("key").is_some()
         );
     }
+}
+
+#[test]
+fn the_tools_of_the_brain_have_small_and_exact_schemas() {
+    let is_of_brain = |it: &&Operation| matches!(it.effect, Effect::Asks | Effect::Stores);
+    for operation in CATALOG.iter().filter(is_of_brain) {
+        let output = serde_json::to_string(&operation.output).unwrap();
+        assert!(output.len() < 1_200, "{output}");
+    }
+    let limit = &find("seek").unwrap().input["properties"]["limit"];
+    assert_eq!(limit["maximum"], u32::MAX);
 }
