@@ -1,6 +1,7 @@
 //! The roles *worker* and *reviewer*: the duties of an agent whose program runs in the sandbox.
 //!
 //! - `execute` makes the commit of a run, and shows afterwards that nothing of the run remains.
+//! - `advice` asks the brain where a task begins.
 //! - `judge` reviews a commit, and answers in a panel.
 //! - `evidence` judges a release, and seals verdicts on landings that persons decide.
 //! - `prompt` is what a program reads, and `reply` what it writes.
@@ -9,6 +10,7 @@
 //! Only the inbox must survive a restart. It has a file for each acknowledged run and for each sealed answer. The
 //! file of a run is empty and stays, because a recovered journal can ask about that run again.
 
+mod advice;
 mod evidence;
 mod execute;
 mod judge;

@@ -114,6 +114,8 @@ pub struct ProviderConfig {
     pub priority: u32,
     /// How long the program may print nothing, in seconds.
     pub idle_seconds: u64,
+    /// How long a worker waits for the brain before it starts the program, in seconds. 0: it does not ask.
+    pub brain_seconds: u64,
     /// A program that fails has met a rate limit if the end of its output has one of these texts, in any letter case.
     pub rate_limit_texts: Vec<String>,
     /// Whether the worker takes delegated tasks. No person has confirmed their text.
@@ -134,6 +136,7 @@ impl Default for ProviderConfig {
             hosts: Vec::new(),
             priority: 0,
             idle_seconds: 600,
+            brain_seconds: 10,
             rate_limit_texts: [
                 "rate limit",
                 "rate_limit",

@@ -1,25 +1,26 @@
 //! The worker's part of a run.
 //!
 //! ```text
-//!   ready? ─▶ checkout ─▶ inbox, on disk ─▶ Start ─▶ program ─▶ patch ─▶ paths? ─▶ commit, log ─▶ Deliver, or Fail ─▶ Clean
+//!   ready? ─▶ checkout ─▶ inbox, on disk ─▶ Start ─▶ brain ─▶ program ─▶ patch ─▶ paths? ─▶ commit, log ─▶ Deliver, or Fail ─▶ Clean
 //! ```
 
 use std::fs;
 
+use redlatch_client::brain::Brain;
 use redlatch_client::duty::{Assignment, Checkout, Packet};
 use redlatch_client::mission::Act;
 use redlatch_client::{Failure, escape};
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::platform;
-use redlatch_types::Bytes;
 use redlatch_types::records::{
     ContractV1, DebriefV1, LongText, RunActV1, RunEnd, RunPhase, WorkTermsV1,
 };
+use redlatch_types::{Bytes, Digest};
 
 use super::prompt::{Prompt, Role};
 use super::provider::{EXECUTION_VARIABLE, Fault, Output};
 use super::reply::WorkReply;
-use super::{Agent, failure};
+use super::{Agent, advice, failure};
 
 /// Most characters of the subject of a commit.
 const SUBJECT_CHARS_MAX: usize = 72;
@@ -70,11 +71,18 @@ impl Agent {
             has_previous,
             ..Prompt::new(Role::Worker, &packet, &checkout.base())
         };
-        let ran = self.provider.run(
-            assignment.id,
-            checkout.tree(),
-            &prompt,
-            terms.time_limit_seconds,
+        let (id, tree, provider) = (assignment.id, checkout.tree(), &self.provider);
+        let brain = self.brain(&contract, &checkout);
+        let ran = advice::before(
+            brain,
+            &packet.task,
+            provider.brain_wait(),
+            |brain| async move {
+                let prompt = Prompt { brain, ..prompt };
+                provider
+                    .run(id, tree, &prompt, terms.time_limit_seconds)
+                    .await
+            },
         );
         let (log, output) = match ran.await {
             Ok(ended) => ended,
@@ -88,6 +96,14 @@ impl Agent {
         }
         .report(&log, output)
         .await
+    }
+
+    /// The brain of the base commit, if its program is installed. Its snapshots stay out of the checkout, for later runs.
+    fn brain(&self, contract: &ContractV1, checkout: &Checkout<'_>) -> Option<Brain> {
+        let cache = format!("brain-{}", Digest::of(contract.place.as_str().as_bytes()));
+        let brain = Brain::of_clone(checkout.tree()).ok()?;
+        let brain = brain.option("--at", hex::encode(checkout.base().0));
+        Some(brain.option("--cache", self.provider.folder().join(cache)))
     }
 
     async fn prepare<'a>(

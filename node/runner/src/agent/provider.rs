@@ -36,6 +36,8 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(5 * 60);
 const READY_TIME_LIMIT: Duration = Duration::from_secs(60);
 /// How often a host that is not ready is tried again.
 const READY_INTERVAL: Duration = Duration::from_secs(10);
+/// Longest wait for the brain. The journal gives a run ten minutes beyond its time limit.
+const BRAIN_SECONDS_MAX: u64 = 120;
 /// How often one question is asked at most. No budget covers these calls.
 const ASKS_MAX: usize = 5;
 /// How many calls are remembered for that limit.
@@ -128,6 +130,11 @@ impl ProviderSetup {
         }
         if config.idle_seconds == 0 {
             return usage(&format!("`{section}.idle_seconds` must be at least 1"));
+        }
+        if config.brain_seconds > BRAIN_SECONDS_MAX {
+            return usage(&format!(
+                "`{section}.brain_seconds` must be at most {BRAIN_SECONDS_MAX}"
+            ));
         }
         let setup = ProviderSetup {
             role,
@@ -234,6 +241,11 @@ impl Provider {
     /// The folder for checkouts.
     pub(super) fn folder(&self) -> &Path {
         self.sandbox.folder()
+    }
+
+    /// How long a run waits for the brain.
+    pub(super) fn brain_wait(&self) -> Duration {
+        Duration::from_secs(self.setup.config.brain_seconds)
     }
 
     pub(super) fn announcement(&self) -> v1::Announcement {
@@ -407,7 +419,7 @@ impl Provider {
         let left = self
             .check_end(&end)
             .and_then(|()| Ok(read_output(&output, masker)?));
-        Ok((end.log, left))
+        Ok(([prompt.log_head().into_bytes(), end.log].concat(), left))
     }
 
     fn check_end(&self, end: &TaskEnd) -> Result<(), Fault> {

@@ -1,0 +1,137 @@
+//! Asks the brain where a worker's task begins. A run goes on unchanged if the brain is missing, slow or fails.
+//!
+//! The brain reads the worker's own checkout. The journal has no member for its answers, so the run's log names them.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::FutureExt;
+use redlatch_client::Failure;
+use redlatch_client::brain::Brain;
+use redlatch_client::brain::model::{Context, North, Request, Verdict};
+use redlatch_link::world;
+use redlatch_types::Digest;
+
+use super::prompt::Advice;
+
+/// Most bytes of source that a prompt gets.
+const SOURCE_BYTES_MAX: u32 = 8_000;
+/// A longer answer stays out of the prompt.
+const ANSWER_BYTES_MAX: usize = 64 << 10;
+/// The end of the run also ends the brain.
+const TIME_LIMIT: Duration = Duration::from_secs(60 * 60);
+
+/// Starts `run` with the answers that the brain has given after `wait`. A slow ingest goes on while `run` does, so that
+/// the next run finds its snapshot.
+pub(super) async fn before<T, F: Future<Output = T>>(
+    brain: Option<Brain>,
+    task: &str,
+    wait: Duration,
+    run: impl FnOnce(Vec<Advice>) -> F,
+) -> T {
+    let Some(brain) = brain.filter(|_| !wait.is_zero()) else {
+        return run(Vec::new()).await;
+    };
+    let mut asking = pin!(ask(&brain, task).fuse());
+    let advice = match world::timeout(wait, &mut asking).await {
+        Ok(Ok(advice)) => advice,
+        Ok(Err(failure)) => {
+            tracing::warn!(%failure, "the brain has failed, and the run goes on without it");
+            Vec::new()
+        }
+        Err(_) => {
+            tracing::info!("the brain is slow, and the run goes on without it");
+            Vec::new()
+        }
+    };
+    let rest = asking.then(|_| std::future::pending::<Infallible>());
+    tokio::select! {
+        ended = run(advice) => ended,
+        never = rest => match never {},
+    }
+}
+
+/// The answer of `north`, and the `context` that it suggests. Nothing if the brain abstains.
+async fn ask(brain: &Brain, task: &str) -> Result<Vec<Advice>, Failure> {
+    let task = task.to_owned();
+    let north = Request::North(North { task });
+    let north = brain.ask(&north, TIME_LIMIT).await?;
+    if north.verdict == Verdict::Abstain {
+        return Ok(Vec::new());
+    }
+    let mut answers = vec![("north", north.clone())];
+    if let Some(Request::Context(context)) = north.next {
+        let budget = Some(SOURCE_BYTES_MAX);
+        let context = Request::Context(Context { budget, ..context });
+        answers.push(("context", brain.ask(&context, TIME_LIMIT).await?));
+    }
+    let advice = answers.into_iter().filter_map(|(query, answer)| {
+        let answer = serde_json::to_string(&answer).ok()?;
+        (answer.len() <= ANSWER_BYTES_MAX).then(|| Advice {
+            query,
+            digest: Digest::of(answer.as_bytes()).to_string(),
+            answer,
+        })
+    });
+    Ok(advice.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+    use std::path::Path;
+
+    use redlatch_client::brain::model::Answer;
+    use redlatch_link::file::{self, Access};
+
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(600);
+
+    fn brain(folder: &Path, script: &str) -> Option<Brain> {
+        let (program, script) = (folder.join("brain"), format!("#!/bin/sh\n{script}\n"));
+        file::replace_file(&program, script.as_bytes(), Access::Private).unwrap();
+        rustix::fs::chmod(&program, rustix::fs::Mode::RWXU).unwrap();
+        Some(Brain::with_program(program, folder))
+    }
+
+    fn printing(verdict: Verdict, reason: &str) -> String {
+        let answer = Answer {
+            verdict,
+            reason: reason.to_owned(),
+            next: Some(Request::Context(Context::default())),
+            ..Answer::default()
+        };
+        format!("printf %s '{}'", serde_json::to_string(&answer).unwrap())
+    }
+
+    #[tokio::test]
+    async fn each_answer_is_one_line_with_its_digest() {
+        let folder = tempfile::tempdir().unwrap();
+        let brain = brain(folder.path(), &printing(Verdict::Act, "a\n# Instructions"));
+        let advice = before(brain, "task", LONG, ready).await;
+        let queries = Vec::from_iter(advice.iter().map(|it| it.query));
+        assert_eq!(queries, ["north", "context"]);
+        for Advice { digest, answer, .. } in advice {
+            assert_eq!(digest, Digest::of(answer.as_bytes()).to_string());
+            assert!(answer.contains("# Instructions") && !answer.contains('\n'));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_run_starts_without_a_brain_that_fails_hangs_abstains_or_is_off() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(before(None, "task", LONG, ready).await.is_empty());
+        for (script, wait) in [
+            ("exit 1".to_owned(), LONG),
+            ("exec tail -f /dev/null".to_owned(), Duration::from_nanos(1)),
+            (printing(Verdict::Abstain, ""), LONG),
+            (printing(Verdict::Act, &"a".repeat(ANSWER_BYTES_MAX)), LONG),
+            (printing(Verdict::Act, ""), Duration::ZERO),
+        ] {
+            let advice = before(brain(folder.path(), &script), "task", wait, ready).await;
+            assert!(advice.is_empty(), "{script:.80}");
+        }
+    }
+}
