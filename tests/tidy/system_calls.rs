@@ -34,6 +34,8 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "raft/src/log/runtime.rs",
             // The deadline of a parser's process, which the simulator does not run.
             "node/brain/extract/src/process.rs",
+            // The brain's benchmark, which the simulator does not run.
+            "node/brain/graph/src/bench/speed.rs",
         ],
         instead: "redlatch_link::world::Monotonic",
     },

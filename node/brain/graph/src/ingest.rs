@@ -9,7 +9,7 @@
 //! The previous snapshot only saves time. The result is the same without it, byte for byte.
 
 mod content;
-mod history;
+pub(crate) mod history;
 mod resolve;
 #[cfg(test)]
 mod tests;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use redlatch_brain_model::Extractor;
+use redlatch_brain_model::{Extractor, Outcome};
 
 use crate::error::Error;
 use crate::git::{Entry, Mode, ObjectId, Repository};
@@ -197,7 +197,8 @@ fn reuse<'a>(plan: &Plan<'a>, entry: &Entry) -> Result<Option<(File, Page<'a>)>,
         return Ok(None);
     };
     let file = &previous.files()[id];
-    if file.blob != entry.blob || entry.mode != Mode::File {
+    // A parser that has timed out may have met a busy machine.
+    if file.blob != entry.blob || entry.mode != Mode::File || file.outcome == Outcome::Failed {
         return Ok(None);
     }
     let page = previous.pages.copy(FIRST_FILE_PAGE + id)?;

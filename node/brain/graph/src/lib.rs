@@ -13,6 +13,7 @@
 
 pub mod bench;
 mod cache;
+mod documents;
 mod error;
 mod git;
 mod ingest;
@@ -24,6 +25,7 @@ mod snapshot;
 mod testing;
 mod view;
 pub mod words;
+mod xray;
 
 pub use cache::{Cache, Cached};
 pub use error::Error;

@@ -31,6 +31,19 @@ pub fn fold(name: &str) -> String {
     name.to_lowercase().replace('_', "")
 }
 
+/// A word for a shell.
+pub fn quoted(word: &str) -> String {
+    let is_plain = !word.is_empty()
+        && word
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || "-_./:@+=,".contains(it));
+    if is_plain {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
 /// Splits at underscores and before capitals: `HTTPServer_v2` has `HTTP`, `Server` and `v2`.
 fn parts(name: &str) -> Vec<&str> {
     let mut parts = Vec::new();

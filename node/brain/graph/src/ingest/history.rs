@@ -3,7 +3,7 @@
 //! A file keeps its history when it moves. A move is a deleted and an added path in one commit, with the same blob or
 //! else the same name. Git's own search for similar files would read blobs, and depends on its configuration.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 
 use minicbor::{Decode, Encode};
@@ -14,27 +14,42 @@ use crate::error::Error;
 use crate::git::{Difference, ObjectId, Repository};
 use crate::kinds::file_name;
 use crate::pages::Page;
-use crate::snapshot::{COMMITS_PAGE, Change, File, FileId};
+use crate::snapshot::{COMMITS_PAGE, Change, File, FileId, Snapshot};
 use crate::words;
 
 /// How many commits a snapshot reads.
-const COMMITS: usize = 2_000;
+pub(crate) const COMMITS: usize = 2_000;
 /// A commit with more files says nothing about which files belong together.
 const CHANGED_FILES_MAX: usize = 30;
 const SUBJECT_TERMS_MAX: usize = 40;
 
 /// A commit with one parent.
 #[derive(Encode, Decode)]
-struct Commit {
+pub(crate) struct Commit {
     #[n(0)]
-    id: ObjectId,
+    pub(crate) id: ObjectId,
     #[n(1)]
     terms: String,
     #[n(2)]
-    paths: Vec<String>,
+    pub(crate) paths: Vec<String>,
     /// Pairs of the old and the new path.
     #[n(3)]
     moves: Vec<(String, String)>,
+}
+
+/// The commits that a snapshot has read, newest first.
+pub(crate) fn stored(snapshot: &Snapshot) -> Result<Vec<Commit>, Error> {
+    Ok(minicbor::decode(&snapshot.pages.read(COMMITS_PAGE)?)?)
+}
+
+/// The latest path of each file that has moved, by its earlier paths.
+pub(crate) fn moves(commits: &[Commit]) -> BTreeMap<String, String> {
+    let mut moves = BTreeMap::new();
+    for (old, new) in commits.iter().flat_map(|it| &it.moves) {
+        let latest = moves.get(new).unwrap_or(new).clone();
+        moves.entry(old.clone()).or_insert(latest);
+    }
+    moves
 }
 
 pub(super) struct History {
@@ -72,8 +87,7 @@ pub(super) fn read(
         .previous
         .filter(|it| it.patterns() == plan.paths.patterns())
     {
-        let commits: Vec<Commit> = minicbor::decode(&previous.pages.read(COMMITS_PAGE)?)?;
-        known.extend(commits.into_iter().map(|it| (it.id, it)));
+        known.extend(stored(previous)?.into_iter().map(|it| (it.id, it)));
     }
     let unknown: Vec<_> = listed
         .iter()

@@ -1,0 +1,136 @@
+//! Document truth: whether the paths, symbols and links that documents cite are still what they were.
+//!
+//! ```text
+//!   citation ─▶ today's snapshot ─┬─ one file ──▶ as at the document's last change? ─▶ fresh, changed
+//!                                 ├─ several ───▶ ambiguous
+//!                                 └─ nothing ───▶ a link, or once in the repository? ─▶ missing, unchecked
+//! ```
+
+mod check;
+mod past;
+#[cfg(test)]
+mod tests;
+
+use redlatch_brain_model::report::{Documents, Finding, FindingState, Truth};
+use redlatch_brain_model::{Answer, CitationKind, Limit, LimitKind, Verdict};
+
+use self::check::{Checker, Judgement};
+use self::past::Past;
+use crate::error::Error;
+use crate::kinds::{self, Role};
+use crate::snapshot::FileId;
+use crate::view::{View, bounded, check_question, counted};
+
+/// Documents and folders with these names cite the past on purpose.
+const CHRONICLES: [&str; 7] = [
+    "changelog",
+    "changelogs",
+    "changes",
+    "history",
+    "news",
+    "releases",
+    "release-notes",
+];
+
+impl View<'_> {
+    /// Checks what Markdown documents cite. Changelogs are checked only if the request names them.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if the path has no Markdown document, and if the snapshot or git cannot be read.
+    pub fn documents(&self, request: &Documents) -> Result<Answer, Error> {
+        let limit = bounded("limit", request.limit, 100, 10_000)?;
+        let chosen = self.chosen_documents(request.path.as_deref())?;
+        let mut truth = Truth {
+            documents: u32::try_from(chosen.len()).unwrap_or(u32::MAX),
+            ..Truth::default()
+        };
+        let mut citing = Vec::new();
+        for document in chosen {
+            citing.extend(
+                Some((document, self.snapshot.extraction(document)?.citations))
+                    .filter(|it| !it.1.is_empty()),
+            );
+        }
+        let symbols = citing
+            .iter()
+            .flat_map(|it| &it.1)
+            .filter(|it| it.kind == CitationKind::Symbol);
+        let names = symbols.map(|it| check::name_of(&it.text).1).collect();
+        let past = Past::read(*self, citing.iter().map(|it| self.path(it.0)), names)?;
+        let mut checker = Checker::new(*self, past);
+        for (document, citations) in &citing {
+            for citation in citations {
+                match checker.judge(*document, citation)? {
+                    Judgement::Fresh => truth.fresh += 1,
+                    Judgement::Unchecked => truth.unchecked += 1,
+                    Judgement::Found(state, reason) => {
+                        *match state {
+                            FindingState::Missing => &mut truth.missing,
+                            FindingState::Changed => &mut truth.changed,
+                            FindingState::Ambiguous => &mut truth.ambiguous,
+                        } += 1;
+                        let (document, cited) =
+                            (self.path(*document).to_owned(), citation.text.clone());
+                        truth.findings.push(Finding {
+                            state,
+                            document,
+                            line: citation.line,
+                            cited,
+                            reason,
+                        });
+                    }
+                }
+            }
+        }
+        let mut answer = self.answer(
+            Verdict::Verify,
+            "only the paths, symbols and links in Markdown are checked, and no other statement",
+        );
+        truth.findings.sort_by_key(|it| it.state);
+        if truth.findings.len() > limit {
+            let text = format!(
+                "{} not listed: raise the limit, or name a document",
+                counted(truth.findings.len() - limit, "finding")
+            );
+            answer.limits.push(Limit {
+                kind: LimitKind::Truncated,
+                text,
+            });
+            truth.findings.truncate(limit);
+        }
+        Ok(Answer {
+            truth: Some(truth),
+            ..answer
+        })
+    }
+
+    fn chosen_documents(&self, path: Option<&str>) -> Result<Vec<FileId>, Error> {
+        path.map_or(Ok(()), check_question)?;
+        let top = kinds::join("", path.unwrap_or_default());
+        let is_chosen = |id: &FileId| {
+            let file = &self.snapshot.files()[*id];
+            let below = top.as_ref().and_then(|top| {
+                file.path
+                    .strip_prefix(top.as_str())
+                    .filter(|rest| top.is_empty() || rest.is_empty() || rest.starts_with('/'))
+            });
+            let is_chronicle = |rest: &str| {
+                rest.split('/')
+                    .any(|it| CHRONICLES.contains(&kinds::stem(it).to_lowercase().as_str()))
+            };
+            file.role == Role::Document
+                && file.outcome.is_read()
+                && check::is_markdown(&file.path)
+                && below.is_some_and(|it| !is_chronicle(it))
+        };
+        let chosen: Vec<FileId> = (0..self.snapshot.files().len()).filter(is_chosen).collect();
+        // A named document of another format cites nothing that the brain can check.
+        let is_file = top.is_some_and(|it| self.snapshot.find(&it).is_some());
+        match path {
+            Some(path) if chosen.is_empty() && !is_file => Err(Error::Invalid(format!(
+                "the commit has no Markdown document at {path}: write the path from the top of the repository"
+            ))),
+            _ => Ok(chosen),
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! Judges one citation. What the repository cannot settle is unchecked, because false alarms hide the true ones.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use redlatch_brain_model::report::FindingState::{self, Ambiguous, Changed, Missing};
+use redlatch_brain_model::{Citation, CitationKind, Symbol, SymbolKind};
+
+use super::past::{Past, Version};
+use crate::error::Error;
+use crate::git::ObjectId;
+use crate::kinds::{self, Language, Role};
+use crate::snapshot::FileId;
+use crate::view::{Place, View, lines_of};
+use crate::words;
+
+pub(super) enum Judgement {
+    Fresh,
+    Unchecked,
+    Found(FindingState, String),
+}
+
+pub(super) struct Checker<'a> {
+    view: View<'a>,
+    past: Past<'a>,
+    versions: BTreeMap<(FileId, ObjectId), Option<Rc<Version>>>,
+}
+
+pub(super) fn is_markdown(path: &str) -> bool {
+    matches!(kinds::extension(path).as_str(), "md" | "markdown" | "mdx")
+}
+
+/// The last two parts of a cited symbol: `Client` and `open` for `net::Client::open()`.
+pub(super) fn name_of(cited: &str) -> (Option<&str>, &str) {
+    words::identifiers(cited).fold((None, ""), |(_, outer), name| {
+        (Some(outer).filter(|it| !it.is_empty()), name)
+    })
+}
+
+/// Sites differ in how they make a fragment of a heading, but all keep its letters and digits.
+fn letters(text: &str) -> String {
+    text.to_lowercase()
+        .replace(|it: char| !it.is_alphanumeric(), "")
+}
+
+/// Replaces each `%NN` by its byte.
+fn decoded(link: &str) -> String {
+    let mut parts = link.split('%');
+    let mut bytes = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        match part
+            .split_at_checked(2)
+            .and_then(|(code, rest)| Some((hex::decode(code).ok()?, rest)))
+        {
+            Some((byte, rest)) => bytes.extend(byte.into_iter().chain(rest.bytes())),
+            None => bytes.extend("%".bytes().chain(part.bytes())),
+        }
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+impl<'a> Checker<'a> {
+    pub(super) fn new(view: View<'a>, past: Past<'a>) -> Checker<'a> {
+        Checker {
+            view,
+            past,
+            versions: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn judge(
+        &mut self,
+        document: FileId,
+        citation: &Citation,
+    ) -> Result<Judgement, Error> {
+        let document = self.path_of(document);
+        match citation.kind {
+            CitationKind::Link => self.link(document, &citation.text),
+            CitationKind::Path => self.path(document, &citation.text),
+            CitationKind::Symbol => self.symbol(document, &citation.text),
+        }
+    }
+
+    fn path_of(&self, file: FileId) -> &'a str {
+        &self.view.snapshot.files()[file].path
+    }
+
+    fn is_folder(&self, path: &str) -> bool {
+        let (files, folder) = (self.view.snapshot.files(), format!("{path}/"));
+        path.is_empty()
+            || files
+                .get(files.partition_point(|it| it.path < folder))
+                .is_some_and(|it| it.path.starts_with(&folder))
+    }
+
+    fn link(&mut self, document: &str, link: &str) -> Result<Judgement, Error> {
+        let (target, fragment) = link.split_once('#').unwrap_or((link, ""));
+        let target = decoded(target.split('?').next().unwrap_or_default());
+        let path = match target.chars().next() {
+            None => Some(document.to_owned()),
+            Some('/') => kinds::join("", &target),
+            Some(_) => kinds::join(kinds::folder(document), &target),
+        };
+        let Some(path) = path else {
+            return Ok(Judgement::Unchecked);
+        };
+        let snapshot = self.view.snapshot;
+        if self.is_folder(&path) {
+            return Ok(Judgement::Fresh);
+        }
+        let page = format!("{}.md", path.trim_end_matches(".html"));
+        if let Some(file) = snapshot.find(&path).or_else(|| snapshot.find(&page)) {
+            let has_headings =
+                is_markdown(self.path_of(file)) && snapshot.files()[file].outcome.is_read();
+            return match (has_headings, fragment) {
+                // Such a link only leads on, and claims nothing about the page.
+                (true, "") => Ok(Judgement::Fresh),
+                (true, _) => self.heading(document, file, &decoded(fragment)),
+                (false, _) => self.file(document, file),
+            };
+        }
+        // The repository does not show what a site generates, or what is below a symbolic link or a submodule.
+        let is_of_site = target.starts_with(['/', '@'])
+            || target.contains('{')
+            || matches!(kinds::extension(&path).as_str(), "" | "html");
+        let is_below_file = path
+            .match_indices('/')
+            .any(|it| snapshot.find(&path[..it.0]).is_some());
+        let is_dead = self.past.is_whole() && !is_of_site;
+        Ok(
+            match !is_below_file && (is_dead || self.past.had(document, &path)?) {
+                true => self.missing(&path),
+                false => Judgement::Unchecked,
+            },
+        )
+    }
+
+    fn missing(&self, path: &str) -> Judgement {
+        let respelled = self
+            .view
+            .snapshot
+            .files()
+            .iter()
+            .find(|it| it.path.eq_ignore_ascii_case(path));
+        let reason = match (respelled, self.past.moved_to(path)) {
+            (Some(file), _) => format!("the letter case differs from {}", file.path),
+            (None, Some(new)) => format!("it has moved to {new}"),
+            (None, None) => format!("the commit has no {path}"),
+        };
+        Judgement::Found(Missing, reason)
+    }
+
+    fn heading(
+        &mut self,
+        document: &str,
+        file: FileId,
+        fragment: &str,
+    ) -> Result<Judgement, Error> {
+        let Some(now) = self.version(file, self.view.snapshot.files()[file].blob)? else {
+            return Ok(Judgement::Unchecked);
+        };
+        // `#usage-1` is the second heading "Usage".
+        let repeated = fragment
+            .rsplit_once(['-', '_'])
+            .and_then(|(name, number)| Some((letters(name), number.parse().ok()?)));
+        let find = |(wanted, number): (String, usize)| {
+            now.symbols
+                .iter()
+                .filter(|it| letters(&it.name) == wanted)
+                .nth(number)
+        };
+        if let Some(section) = find((letters(fragment), 0)).or_else(|| find(repeated?)) {
+            return self.part(document, file, &section.name);
+        }
+        let explicit = [
+            format!("=\"{fragment}\""),
+            format!("='{fragment}'"),
+            format!("{{#{fragment}}}"),
+        ];
+        let is_line = fragment
+            .strip_prefix('L')
+            .is_some_and(|it| it.starts_with(|it: char| it.is_ascii_digit()));
+        Ok(match fragment {
+            _ if explicit.iter().any(|it| now.text.contains(it)) => Judgement::Fresh,
+            _ if is_line || matches!(fragment, "top" | "readme") => Judgement::Unchecked,
+            _ => Judgement::Found(
+                Missing,
+                format!("{} has no such heading", self.path_of(file)),
+            ),
+        })
+    }
+
+    fn path(&mut self, document: &str, cited: &str) -> Result<Judgement, Error> {
+        let folders = std::iter::successors(Some(kinds::folder(document)), |it| {
+            (!it.is_empty()).then(|| kinds::folder(it))
+        });
+        let paths: Vec<String> = folders.filter_map(|it| kinds::join(it, cited)).collect();
+        for path in &paths {
+            match self.view.snapshot.find(path) {
+                Some(file) => return self.file(document, file),
+                None if self.is_folder(path) => return Ok(Judgement::Fresh),
+                None => {}
+            }
+        }
+        let ending = format!("/{cited}");
+        let files: Vec<FileId> = (0..self.view.snapshot.files().len())
+            .filter(|it| self.path_of(*it).ends_with(&ending))
+            .collect();
+        match files[..] {
+            [file] => return self.file(document, file),
+            [_, _, ..] => return Ok(self.ambiguous(cited, &files)),
+            [] => {}
+        }
+        for path in &paths {
+            if self.past.had(document, path)? {
+                return Ok(self.missing(path));
+            }
+        }
+        Ok(Judgement::Unchecked)
+    }
+
+    fn ambiguous(&self, cited: &str, files: &[FileId]) -> Judgement {
+        let places: Vec<Place> = files.iter().copied().map(Place::whole).collect();
+        Judgement::Found(Ambiguous, self.view.ambiguity(cited, &places))
+    }
+
+    fn symbol(&mut self, document: &str, cited: &str) -> Result<Judgement, Error> {
+        let (snapshot, (outer, name)) = (self.view.snapshot, name_of(cited));
+        // A word with a capital is as often a value, or the name of a key or a product.
+        if cited == name && !words::is_compound(name) {
+            return Ok(Judgement::Unchecked);
+        }
+        let files = self.definitions(outer, name)?;
+        match files[..] {
+            [file] => return self.part(document, file, name),
+            // Several functions of one name, cited without `()`, are mostly the accessors of a field.
+            [_, _, ..] if cited == name && name.starts_with(char::is_lowercase) => {
+                return Ok(Judgement::Unchecked);
+            }
+            [_, _, ..] => return Ok(self.ambiguous(cited, &files)),
+            [] => {}
+        }
+        // A field, a key or a library's name is in the code without a definition.
+        for file in snapshot
+            .mentions(name)?
+            .into_iter()
+            .filter(|it| Language::of(&snapshot.files()[*it].path).is_some())
+        {
+            if words::identifiers(&self.view.text(file)?).any(|it| it == name) {
+                return Ok(Judgement::Unchecked);
+            }
+        }
+        let definer = self.past.definer(document, name)?;
+        Ok(definer.map_or(Judgement::Unchecked, |it| {
+            Judgement::Found(
+                Missing,
+                format!("{it} has defined {name}, and no source file has it now"),
+            )
+        }))
+    }
+
+    /// The files that define a name. Code goes before tests, and a type before a variant or a function.
+    fn definitions(&self, outer: Option<&str>, name: &str) -> Result<Vec<FileId>, Error> {
+        let (snapshot, mut ranked) = (self.view.snapshot, Vec::new());
+        for file in snapshot.definitions(name)? {
+            let symbols = snapshot.extraction(file)?.symbols;
+            let is_of = |outer: &str| {
+                symbols.iter().any(|it| it.name == outer)
+                    || words::identifiers(self.path_of(file)).any(|it| it == outer)
+            };
+            let is_type = symbols
+                .iter()
+                .filter(|it| it.name == name)
+                .map(|it| it.kind == SymbolKind::Type)
+                .max();
+            if let Some(is_type) = is_type.filter(|_| outer.is_none_or(is_of)) {
+                ranked.push(((snapshot.files()[file].role == Role::Code, is_type), file));
+            }
+        }
+        let best = ranked.iter().map(|it| it.0).max();
+        Ok(ranked
+            .into_iter()
+            .filter(|it| Some(it.0) == best)
+            .map(|it| it.1)
+            .collect())
+    }
+
+    fn file(&mut self, document: &str, file: FileId) -> Result<Judgement, Error> {
+        let path = self.path_of(file);
+        // A file that came later than the document has not changed from what the document saw.
+        Ok(match self.past.since(document)?.get(path) {
+            Some(Some(old)) if *old != self.view.snapshot.files()[file].blob => {
+                Judgement::Found(Changed, format!("{path} has changed"))
+            }
+            _ => Judgement::Fresh,
+        })
+    }
+
+    /// Compares the symbols or sections with this name, wherever they are in the file.
+    fn part(&mut self, document: &str, file: FileId, name: &str) -> Result<Judgement, Error> {
+        let path = self.path_of(file);
+        let Some(Some(old)) = self.past.since(document)?.get(path).copied() else {
+            return Ok(Judgement::Fresh);
+        };
+        let (Some(old), Some(new)) = (
+            self.version(file, old)?,
+            self.version(file, self.view.snapshot.files()[file].blob)?,
+        ) else {
+            return Ok(Judgement::Unchecked);
+        };
+        let content = |version: &Version| -> Vec<String> {
+            let named = version.symbols.iter().filter(|it| it.name == name);
+            let lines = named.flat_map(|it: &Symbol| lines_of(&version.text, it.lines));
+            lines
+                .filter(|it| !it.trim().is_empty())
+                .map(str::to_owned)
+                .collect()
+        };
+        Ok(match content(&old) == content(&new) {
+            true => Judgement::Fresh,
+            false => Judgement::Found(Changed, format!("{name} in {path} has changed")),
+        })
+    }
+
+    fn version(&mut self, file: FileId, blob: ObjectId) -> Result<Option<Rc<Version>>, Error> {
+        if !self.versions.contains_key(&(file, blob)) {
+            let version = match self.view.snapshot.files()[file].blob == blob {
+                true => Some(Version {
+                    text: self.view.text(file)?,
+                    symbols: self.view.snapshot.extraction(file)?.symbols,
+                }),
+                false => self.past.version(self.path_of(file), blob)?,
+            };
+            self.versions.insert((file, blob), version.map(Rc::new));
+        }
+        Ok(self.versions[&(file, blob)].clone())
+    }
+}
