@@ -145,11 +145,15 @@ fn below_their_level_served_paths_and_brains_leave_no_leaf() {
 }
 
 #[test]
-fn a_genesis_has_served_paths_only_from_their_level_on() {
+fn a_genesis_has_a_brain_only_from_its_level_on() {
     for (level, is_accepted) in [(BRAIN_LEVEL - 1, false), (BRAIN_LEVEL, true)] {
         let mut genesis = development_genesis();
         genesis.feature_level = level;
-        genesis.constitution.served_paths = vec![served("repo", &["src"])];
+        genesis.subjects.push(ClientIdentityV1 {
+            actor_kind: ActorKind::Brain,
+            ..new_subject("brain", BRAIN)
+        });
+        genesis.subjects.sort_by_key(|it| it.subject_id.clone());
         let reply = World::before_genesis().apply(seal_genesis(&genesis)).reply;
         assert_eq!(reply.is_ok(), is_accepted, "{reply:?}");
     }

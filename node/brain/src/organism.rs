@@ -1,0 +1,438 @@
+//! What the brain's service knows about its organism.
+//!
+//! ```text
+//!   a majority of the nodes ─▶ served paths, blocks, subjects ─┐
+//!   receipts ─▶ ended missions with their carry-forward ───────┼▶ Facts
+//!   one node ─▶ live missions, the journal's position ─────────┘
+//! ```
+//!
+//! No single node can widen what the service shows, or to which caller.
+
+use std::collections::BTreeMap;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use redlatch_brain_graph::Paths;
+use redlatch_brain_memory::{Mission, Organism};
+use redlatch_brain_model::Block;
+use redlatch_client::in_force::InForce;
+use redlatch_client::mission::outline::Outline;
+use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
+use redlatch_link::{PeerIdentity, Role};
+use redlatch_types::Name;
+use redlatch_types::records::{
+    ActorKind, ClientIdentityV1, ConstitutionV1, GitRef, ServedPathsV1, Text,
+};
+
+/// How many of the latest ended missions the service knows.
+const ENDED_KEPT_MAX: u64 = 1_024;
+/// How many ended missions one read adds, so that a long history does not delay the rules.
+const ENDED_PER_READ_MAX: usize = 4;
+
+/// The organism at one moment. The default permits nothing.
+#[derive(Clone, Default)]
+pub struct Facts {
+    /// Number of leaves in the journal.
+    pub position: u64,
+    /// The repositories in the brain's scope that have served paths, by name.
+    pub repositories: BTreeMap<String, Served>,
+    /// All subjects, also revoked ones.
+    pub subjects: Vec<ClientIdentityV1>,
+    missions: Vec<Outline>,
+}
+
+/// A repository that the service serves.
+#[derive(Clone)]
+pub struct Served {
+    /// The served paths.
+    pub paths: Paths,
+    /// Its path or URL: from the configuration, or else from the journal.
+    pub url: Option<String>,
+    /// Its ratified blocks.
+    pub blocks: Vec<Block>,
+}
+
+impl Facts {
+    /// What the rules let the brain named `own` serve.
+    fn of_rules(rules: InForce, own: &str, config: &ClientConfig) -> Facts {
+        let brain = enrolled(&rules.subjects, Role::Brain, own);
+        let in_scope =
+            |it: &&ServedPathsV1| brain.is_some_and(|own| own.scopes.contains(&it.repository));
+        let served = rules.constitution.served_paths.iter().filter(in_scope);
+        let repositories = served.map(|served| {
+            let name = served.repository.as_str();
+            let mut added = rules.repositories.iter();
+            let added = added.find(|it| it.name == served.repository);
+            let url = config.address_of(name).or(added.map(|it| it.url.as_str()));
+            let served = Served {
+                paths: Paths::new(texts(&served.paths), served.matcher()),
+                url: url.map(str::to_owned),
+                blocks: blocks(&rules.constitution, name),
+            };
+            (name.to_owned(), served)
+        });
+        Facts {
+            repositories: repositories.collect(),
+            subjects: rules.subjects,
+            ..Facts::default()
+        }
+    }
+
+    /// Whether the repository is served, and the caller is an enrolled subject that has it in its scope.
+    pub fn may_ask(&self, caller: &PeerIdentity, repository: &str) -> bool {
+        self.repositories.contains_key(repository)
+            && enrolled(&self.subjects, caller.role, &caller.name)
+                .is_some_and(|it| it.scopes.iter().any(|it| it.as_str() == repository))
+    }
+
+    /// The facts for the brain of one repository. Maintainers are the enrolled persons.
+    pub fn for_brain(&self, repository: &str) -> Organism {
+        let active = self
+            .subjects
+            .iter()
+            .filter(|it| it.revoked_at_optional.is_none());
+        let persons = active
+            .clone()
+            .filter(|it| it.actor_kind == ActorKind::Human);
+        let is_own = |place: &Name| place.as_str() == repository;
+        let missions = self
+            .missions
+            .iter()
+            .filter(|it| it.places.iter().any(is_own));
+        let missions = missions.map(|it| {
+            let carried = it.carry_forward.iter().filter(|(place, _)| is_own(place));
+            Mission {
+                id: it.number.id().to_string(),
+                agents: texts(&it.agents),
+                position: it.position.clone(),
+                ended_at: it.ended_at,
+                carry_forward: carried.map(|(_, notes)| notes.clone()).collect(),
+            }
+        });
+        let own = self.repositories.get(repository);
+        let served = self.repositories.iter();
+        Organism {
+            is_founded: true,
+            blocks: own.map(|it| it.blocks.clone()).unwrap_or_default(),
+            missions: missions.collect(),
+            maintainers: persons.map(|it| it.subject_id.to_string()).collect(),
+            keys: active
+                .map(|it| (it.subject_id.to_string(), vec![it.public_key]))
+                .collect(),
+            served: served
+                .map(|(name, it)| (name.clone(), it.paths.clone()))
+                .collect(),
+        }
+    }
+}
+
+/// The subject that a certificate names, unless it is revoked or has another role.
+fn enrolled<'a>(
+    subjects: &'a [ClientIdentityV1],
+    role: Role,
+    name: &str,
+) -> Option<&'a ClientIdentityV1> {
+    let subject = subjects.iter().find(|it| it.subject_id.as_str() == name)?;
+    (subject.revoked_at_optional.is_none() && Role::of_subject(subject.actor_kind) == role)
+        .then_some(subject)
+}
+
+fn texts<T: ToString>(values: &[T]) -> Vec<String> {
+    values.iter().map(ToString::to_string).collect()
+}
+
+/// The ratified blocks of a repository.
+pub fn blocks(constitution: &ConstitutionV1, repository: &str) -> Vec<Block> {
+    let all = constitution.blocks.iter().filter(|it| !it.is_archived());
+    all.filter(|it| it.branch.repository.as_str() == repository)
+        .map(|it| Block {
+            name: it.name.to_string(),
+            paths: texts(&it.paths),
+        })
+        .collect()
+}
+
+/// Reads the facts again and again. It remembers ended missions, because they never change.
+#[derive(Default)]
+pub struct Reader {
+    /// The journal's history to which the ended missions belong.
+    history: u64,
+    /// By the number of their end.
+    ended: BTreeMap<u64, Outline>,
+}
+
+impl Reader {
+    /// Reads the current facts. Afterwards the client accepts the TLS keys of admitted subjects.
+    ///
+    /// # Errors
+    /// [`Failure`] if no majority of the nodes shows the same rules in time.
+    pub async fn read(&mut self, client: &Client) -> Result<Facts, Failure> {
+        let client = &client.for_call().await?;
+        let position = client.signed_status().await?.record().tree_size;
+        let rules = InForce {
+            subjects: client.agreed_subjects("the same subjects").await?,
+            ..agreed_rules(client).await?
+        };
+        let (mut missions, ended) = client.live_outlines().await?;
+        self.add_ended(client, ended).await;
+        missions.extend(self.ended.values().rev().cloned());
+        let own = &client.credentials().identity().name;
+        Ok(Facts {
+            position,
+            missions,
+            ..Facts::of_rules(rules, own, client.config())
+        })
+    }
+
+    /// Adds some of the missing ended missions, the latest first. The next read retries a failed one.
+    async fn add_ended(&mut self, client: &Client, count: u64) {
+        if std::mem::replace(&mut self.history, client.history()) != client.history() {
+            self.ended.clear();
+        }
+        let first = count.saturating_sub(ENDED_KEPT_MAX) + 1;
+        self.ended.retain(|number, _| *number >= first);
+        let missing = (first..=count)
+            .rev()
+            .filter(|it| !self.ended.contains_key(it));
+        for number in Vec::from_iter(missing.take(ENDED_PER_READ_MAX)) {
+            match client.ended_outline(number).await {
+                Ok(outline) => drop(self.ended.insert(number, outline)),
+                Err(failure) => tracing::warn!(number, %failure, "cannot read an ended mission"),
+            }
+        }
+    }
+}
+
+/// The facts for a subject's own clone, of which it may read every path. `repository` defaults to the subject's only one.
+///
+/// # Errors
+/// [`Failure`] if the nodes do not answer, or if the subject has several repositories.
+pub async fn for_clone(client: &Client, repository: Option<&str>) -> Result<Organism, Failure> {
+    let facts = Reader::default().read(client).await?;
+    let rules = agreed_rules(&client.for_call().await?).await?;
+    let own = client.credentials().identity().clone();
+    let scopes = enrolled(&facts.subjects, own.role, &own.name)
+        .map(|it| rules.repositories_among(&it.scopes));
+    let repository = match (repository, scopes.as_deref()) {
+        (Some(name), _) => name,
+        (None, Some([only])) => only.as_str(),
+        _ => {
+            return Err(Failure::new(
+                ExitCode::Usage,
+                "name the repository with --repository",
+            ));
+        }
+    };
+    Ok(Organism {
+        blocks: blocks(&rules.constitution, repository),
+        ..facts.for_brain(repository)
+    })
+}
+
+/// The rules whose constitution and repositories a majority of the voters shows.
+async fn agreed_rules(client: &Client) -> Result<InForce, Failure> {
+    let (voters, left) = (client.voters()?, client.left());
+    let mut questions = FuturesUnordered::new();
+    for (_, name) in voters {
+        questions.push(client.nodes.governance_of(name, left));
+    }
+    let mut answers = Vec::new();
+    while let Some(answer) = questions.next().await {
+        answers.extend(answer.ok().and_then(|it| InForce::read(&it).ok()));
+        if let Some(rules) = of_majority(&answers, client.rosters().roster().majority()) {
+            return Ok(rules.clone());
+        }
+    }
+    let text = "no majority of the nodes shows the same constitution";
+    Err(Failure::new(ExitCode::Unavailable, text)
+        .hint("redlatch status names the nodes that are down"))
+}
+
+fn of_majority(answers: &[InForce], majority: usize) -> Option<&InForce> {
+    answers.iter().find(|one| {
+        let agrees = |it: &&InForce| {
+            it.constitution == one.constitution && it.repositories == one.repositories
+        };
+        answers.iter().filter(agrees).count() >= majority
+    })
+}
+
+/// The commit that one node says the journal has landed or restored on a ref. `None` if nothing has landed there.
+///
+/// # Errors
+/// [`Failure`] if a name is invalid, or if no node answers.
+pub async fn journal_head(
+    client: &Client,
+    repository: &str,
+    reference: &str,
+) -> Result<Option<String>, Failure> {
+    let invalid = |fault: String| Failure::new(ExitCode::Usage, fault);
+    let branch = GitRef {
+        repository: Name::new(repository).map_err(|it| invalid(it.to_string()))?,
+        reference: Text::new(reference).map_err(|it| invalid(it.to_string()))?,
+    };
+    let client = client.for_call().await?;
+    let head = client
+        .nodes
+        .resource(branch.id(), client.left())
+        .await?
+        .head;
+    Ok(head.filter(|it| !it.is_empty()).map(hex::encode))
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_client::mission::outline::approved_carry_forward;
+    use redlatch_kit::journal::{World, blocker, contract, digest};
+    use redlatch_types::MissionNumber;
+    use redlatch_types::event::Event;
+    use redlatch_types::records::{
+        BranchKind, BranchV1, LongText, MissionActV1, MissionDecision, ProofMethod, StepPhase,
+    };
+
+    use super::*;
+
+    fn name(text: &str) -> Name {
+        Name::new(text).expect("a name")
+    }
+
+    /// An organism with a brain, in whose repository `src` is served. Returns the repository's name too.
+    fn rules() -> (InForce, String) {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        let agent = enrolled(&rules.subjects, Role::Client, "agent")
+            .expect("an agent")
+            .clone();
+        let repository = agent.scopes[0].clone();
+        rules.subjects.push(ClientIdentityV1 {
+            subject_id: "brain".parse().expect("a name"),
+            actor_kind: ActorKind::Brain,
+            ..agent
+        });
+        rules.constitution.served_paths = Vec::from([repository.clone(), name("other")].map(
+            |repository| ServedPathsV1 {
+                repository,
+                paths: vec![Text::lossy("src")],
+            },
+        ));
+        (rules, repository.to_string())
+    }
+
+    fn facts(rules: InForce) -> Facts {
+        Facts::of_rules(rules, "brain", &ClientConfig::default())
+    }
+
+    #[test]
+    fn serves_only_listed_paths_of_repositories_in_the_scope_of_an_enrolled_brain() {
+        let (mut rules, repository) = rules();
+        let served = facts(rules.clone()).repositories;
+        assert_eq!(Vec::from_iter(served.keys()), [&repository]);
+        let permits = |path| served[&repository].paths.permits(path);
+        assert_eq!(
+            ["src/a/b.rs", "SRC/a.rs", "src2/a.rs", ".env"].map(permits),
+            [true, false, false, false]
+        );
+        rules
+            .subjects
+            .last_mut()
+            .expect("the brain")
+            .revoked_at_optional = Some(1);
+        assert!(facts(rules).repositories.is_empty());
+    }
+
+    #[test]
+    fn a_caller_needs_its_own_role_the_scope_and_no_revocation() {
+        let (rules, repository) = rules();
+        let may_ask = |role, change: fn(&mut ClientIdentityV1)| {
+            let mut rules = rules.clone();
+            rules
+                .subjects
+                .iter_mut()
+                .filter(|it| it.subject_id.as_str() == "agent")
+                .for_each(change);
+            let organism = redlatch_kit::genesis_of_init().organism_id();
+            facts(rules).may_ask(
+                &PeerIdentity::new(organism, role, "agent").expect("a name"),
+                &repository,
+            )
+        };
+        assert!(may_ask(Role::Client, |_| ()));
+        assert!(!may_ask(Role::Operator, |_| ()));
+        assert!(!may_ask(Role::Client, |it| it.scopes.clear()));
+        assert!(!may_ask(Role::Client, |it| it.revoked_at_optional = Some(1)));
+    }
+
+    #[test]
+    fn one_node_cannot_widen_the_served_paths() {
+        let (honest, _) = rules();
+        let mut wider = honest.clone();
+        wider.constitution.served_paths[0].paths = vec![Text::lossy("**")];
+        let answers = [wider, honest.clone(), honest.clone()];
+        assert!(of_majority(&answers[..2], 2).is_none());
+        assert_eq!(
+            of_majority(&answers, 2).expect("agreed").constitution,
+            honest.constitution
+        );
+    }
+
+    #[test]
+    fn a_brain_gets_no_mission_or_carry_forward_of_another_repository() {
+        let (rules, repository) = rules();
+        let mut facts = facts(rules);
+        let ended = |places: &[&str], carried_in: &str| Outline {
+            number: MissionNumber(1),
+            agents: Vec::new(),
+            places: places.iter().map(|it| name(it)).collect(),
+            position: String::new(),
+            ended_at: Some(1),
+            carry_forward: Some((name(carried_in), "notes".to_owned())),
+        };
+        facts.missions = vec![
+            ended(&["other"], "other"),
+            ended(&["other", &repository], "other"),
+            ended(&[&repository], &repository),
+        ];
+        let organism = facts.for_brain(&repository);
+        assert_eq!(
+            Vec::from_iter(organism.missions.iter().map(|it| it.carry_forward.len())),
+            [0, 1]
+        );
+        assert!(!organism.maintainers.is_empty() && !organism.maintainers.contains("agent"));
+    }
+
+    #[test]
+    fn only_an_approved_carry_forward_counts() {
+        for (answer, is_carried) in [
+            (MissionDecision::Approve, true),
+            (MissionDecision::Decline, false),
+            (MissionDecision::Unblock(1), false),
+        ] {
+            let mut world = World::with_work(blocker("any").contract);
+            let mission = MissionNumber(1);
+            let mut contract = contract(StepPhase::Work, ProofMethod::Judgement, "notes", "yes");
+            contract.task_optional = Some(LongText::lossy("mind the gap"));
+            let expected = is_carried.then(|| (contract.place.clone(), "mind the gap".to_owned()));
+            let solved = |world: &mut World| {
+                world.claim_value(mission, digest("solved"));
+                let reading = world.readback(mission, &blocker("any").contract, digest("solved"));
+                world.ok(reading);
+            };
+            solved(&mut world);
+            let branch = BranchV1 {
+                kind: BranchKind::CarryForward,
+                contract,
+                ..blocker("notes")
+            };
+            world.act(mission, MissionActV1::Branch(Box::new(branch)));
+            // The last approval is that of the mission's acceptance.
+            for decision in [answer, MissionDecision::Approve] {
+                let command = world.alice_answers(mission, decision);
+                world.ok(command);
+            }
+            let events = world.events.iter().filter_map(|it| match it {
+                Event::Mission(event) => Some(*event.clone()),
+                _ => None,
+            });
+            assert_eq!(approved_carry_forward(&Vec::from_iter(events)), expected);
+        }
+    }
+}
