@@ -1,1 +1,36 @@
-//! Notes, other authored records and proof marks of redlatch's brain.
+//! `redlatch-brain-memory`: notes, other authored records and proof marks, and the one place that answers a request.
+//!
+//! ```text
+//!   Request, Caller, time ─▶ Brain ─▶ Answer
+//!                              ├─ View       the snapshot
+//!                              ├─ Store      signed records: the repository's own, and the shared ones
+//!                              ├─ Marks      unused proof marks
+//!                              └─ Organism   blocks, missions, maintainers and keys
+//! ```
+//!
+//! This crate must not link a parser, call a node, read a clock or move a ref.
+
+#![forbid(unsafe_code)]
+
+mod brain;
+#[cfg(not(madsim))]
+pub mod checkpoint;
+mod entry;
+mod error;
+mod local;
+mod marks;
+#[cfg(not(madsim))]
+pub mod migration;
+mod organism;
+mod patch;
+mod pin;
+mod store;
+
+pub use brain::{Brain, is_write};
+pub use entry::{Sealed, plain_note, sign};
+pub use error::Error;
+pub use local::Local;
+pub use marks::Marks;
+pub use organism::{Caller, Mission, Organism};
+pub use patch::{PATCH_BYTES_MAX, receive};
+pub use store::{BACKUP_BYTES_MAX, Store, Summary};

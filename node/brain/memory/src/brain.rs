@@ -1,0 +1,130 @@
+//! Answers every request. Only [`is_write`] requests change the store or the repository (M1-I9).
+
+mod advice;
+mod apply;
+mod recall;
+mod remember;
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use redlatch_brain_graph::{Paths, View};
+use redlatch_brain_model::{Answer, Block, Request};
+use redlatch_types::records::{Text, path_matcher};
+
+use crate::error::Error;
+use crate::marks::Marks;
+use crate::organism::{Caller, Mission, Organism};
+use crate::store::Store;
+
+/// One repository at one snapshot, with its records.
+#[derive(Clone, Copy)]
+pub struct Brain<'a> {
+    /// The snapshot.
+    pub view: View<'a>,
+    /// The name of the repository.
+    pub name: &'a str,
+    /// The served paths.
+    pub paths: &'a Paths,
+    /// The records of this repository.
+    pub store: &'a Store,
+    /// The promotions and rejections of all repositories. It may be the same store.
+    pub shared: &'a Store,
+    /// The unused proof marks.
+    pub marks: &'a Marks,
+    /// What the journal says.
+    pub organism: &'a Organism,
+}
+
+/// One request that is being answered.
+#[derive(Clone, Copy)]
+struct Call<'a> {
+    brain: Brain<'a>,
+    caller: &'a Caller,
+    mission: Option<&'a Mission>,
+    now_ms: u64,
+}
+
+/// Whether a request stores a record or creates a commit.
+pub fn is_write(request: &Request) -> bool {
+    matches!(request, Request::Signed(_))
+        || matches!(request, Request::Apply(it) if it.message.is_some())
+}
+
+/// Tells whether a file belongs to a block, as the journal does.
+fn members(block: &Block) -> impl Fn(&str) -> bool + use<> {
+    let paths: Vec<Text> = block
+        .paths
+        .iter()
+        .filter_map(|it| Text::new(it).ok())
+        .collect();
+    path_matcher(&paths)
+}
+
+impl Brain<'_> {
+    /// Answers a request. `Remember` only returns a draft: see [`crate::sign`].
+    ///
+    /// # Errors
+    /// If the request is not valid or not allowed, or if git, the snapshot or the store fails.
+    pub fn answer(&self, request: &Request, caller: &Caller, now_ms: u64) -> Result<Answer, Error> {
+        let call = Call {
+            brain: *self,
+            caller,
+            mission: self.organism.mission_of(caller)?,
+            now_ms,
+        };
+        match request {
+            Request::Seek(it) => call.seek(it),
+            Request::Impact(it) => call.impact(it),
+            Request::Context(it) => call.context(it),
+            Request::North(it) => call.north(it),
+            Request::Remember(it) => call.draft(it),
+            Request::Signed(it) => call.store(it),
+            Request::Recall(it) => call.recall(it),
+            Request::Prove(it) => call.prove(it),
+            Request::Apply(it) => call.apply(it),
+            Request::Documents(it) => Ok(self.view.documents(it)?),
+            Request::Blocks(it) => {
+                let matchers = RefCell::new(BTreeMap::new());
+                let covers = |block: &Block, path: &str| {
+                    let mut matchers = matchers.borrow_mut();
+                    matchers
+                        .entry(block.paths.clone())
+                        .or_insert_with(|| members(block))(path)
+                };
+                Ok(self.view.xray(it, &self.organism.blocks, &covers)?)
+            }
+        }
+    }
+
+    /// Whether a file is served, or a folder has a served file.
+    fn serves(&self, path: &str) -> bool {
+        self.paths.permits(path)
+            || self
+                .view
+                .snapshot
+                .files()
+                .iter()
+                .any(|it| is_within(&it.path, path))
+    }
+}
+
+impl Call<'_> {
+    fn mission_id(&self) -> Option<&String> {
+        self.mission.map(|it| &it.id)
+    }
+
+    fn is_maintainer(&self) -> bool {
+        self.brain.organism.is_maintainer(&self.caller.subject)
+    }
+}
+
+/// Whether `path` is `outer` or lies in that folder, in any letter case.
+fn is_within(path: &str, outer: &str) -> bool {
+    let parts = path.split_at_checked(outer.len());
+    parts.is_some_and(|(start, rest)| {
+        start.eq_ignore_ascii_case(outer) && (rest.is_empty() || rest.starts_with('/'))
+    })
+}

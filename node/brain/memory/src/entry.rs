@@ -1,0 +1,356 @@
+//! The one shape of all records, and their signatures.
+//!
+//! ```text
+//!   Remember ─▶ brain: draft (Body) ─▶ author: sign (Sealed) ─▶ brain: verify and store (Entry)
+//! ```
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use redlatch_brain_graph::{ObjectId, words};
+use redlatch_brain_model::record::{Kind, Query, Remember};
+use redlatch_brain_model::{Answer, Request};
+use redlatch_types::limits::MINUTE_MS;
+use redlatch_types::sign::{sign_authored, verify_authored};
+use redlatch_types::{Digest, PublicKey, Signature, SigningKey};
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, at_most};
+use crate::pin::Pin;
+
+/// The most bytes of a record's text.
+pub(crate) const TEXT_BYTES_MAX: usize = 8_192;
+const ANCHORS_MAX: usize = 32;
+const EVIDENCE_MAX: usize = 16;
+const NAME_BYTES_MAX: usize = 1_024;
+const SEALED_BYTES_MAX: usize = 256 << 10;
+const LOCK_MINUTES: u32 = 60;
+const LOCK_MINUTES_MAX: u32 = 24 * 60;
+/// The digits of an id.
+const ID_DIGITS: usize = 12;
+
+/// What an author signs, as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Body {
+    pub(crate) repository: String,
+    pub(crate) kind: Kind,
+    pub(crate) author: String,
+    pub(crate) time_ms: u64,
+    pub(crate) text: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) pins: Vec<Pin>,
+    /// The files and folders of a lock.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) paths: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) evidence: Vec<String>,
+    /// The id of the previous revision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) of: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mission: Option<String>,
+    /// How long a lock lasts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) minutes: Option<u32>,
+    /// The query of a perspective, and its commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) query: Option<(Query, String)>,
+    /// In a promotion or a rejection: the note, with its author's signature.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) note: Option<String>,
+}
+
+/// A text without a byte-order mark, carriage returns and surrounding blanks.
+pub(crate) fn plain_text(text: &str) -> String {
+    text.trim_start_matches('\u{feff}')
+        .trim()
+        .replace("\r\n", "\n")
+}
+
+/// How long the lock of a request lasts.
+pub(crate) fn minutes_of(request: &Remember) -> Option<u32> {
+    request
+        .minutes
+        .or((request.kind == Kind::Lock).then_some(LOCK_MINUTES))
+}
+
+/// Refuses a request over a limit, before any work.
+pub(crate) fn check_sizes(text: &str, anchors: usize, evidence: &[String]) -> Result<(), Error> {
+    at_most("bytes of text", text.len(), TEXT_BYTES_MAX)?;
+    at_most("anchors", anchors, ANCHORS_MAX)?;
+    at_most("pieces of evidence", evidence.len(), EVIDENCE_MAX)?;
+    evidence
+        .iter()
+        .try_for_each(|it| at_most("bytes in a piece of evidence", it.len(), NAME_BYTES_MAX))
+}
+
+impl Body {
+    /// Whether this is a promotion or a rejection. Those are in the shared store.
+    pub(crate) fn is_audit(&self) -> bool {
+        matches!(self.kind, Kind::Promotion | Kind::Rejection)
+    }
+
+    pub(crate) fn expires_ms(&self) -> Option<u64> {
+        self.minutes
+            .map(|it| self.time_ms.saturating_add(u64::from(it) * MINUTE_MS))
+    }
+
+    pub(crate) fn json(&self) -> String {
+        serde_json::json!(self).to_string()
+    }
+
+    /// Checks that the members fit the kind and the limits.
+    pub(crate) fn validate(&self) -> Result<(), Error> {
+        use Kind::{Lock, Note, Perspective, Promotion, Reply, Soul, Trail};
+        check_sizes(
+            &self.text,
+            self.pins.len() + self.paths.len(),
+            &self.evidence,
+        )?;
+        at_most(
+            "minutes",
+            self.minutes.unwrap_or(0) as usize,
+            LOCK_MINUTES_MAX as usize,
+        )?;
+        let mut names = self.paths.iter().chain([&self.author]);
+        names.try_for_each(|it| at_most("bytes in a name", it.len(), NAME_BYTES_MAX))?;
+        let kind = self.kind;
+        let may_be_silent = matches!(kind, Lock | Soul | Promotion | Trail)
+            || matches!(self.query, Some((Query::Context, _)));
+        let rules = [
+            (may_be_silent || !self.text.is_empty(), "needs a text"),
+            (
+                kind != Trail || !self.pins.is_empty(),
+                "needs the visited anchors",
+            ),
+            (
+                kind != Soul || self.pins.len() == 1,
+                "needs exactly one document",
+            ),
+            (
+                kind != Lock || (!self.paths.is_empty() && self.minutes.is_some()),
+                "needs files or folders",
+            ),
+            (
+                kind == Lock || (self.paths.is_empty() && self.minutes.is_none()),
+                "has no minutes",
+            ),
+            (
+                (kind == Perspective) == self.query.is_some(),
+                "has no query",
+            ),
+            (
+                self.query.iter().all(|it| ObjectId::parse(&it.1).is_some()),
+                "needs the id of a commit",
+            ),
+            (
+                self.of.is_some() || !(kind == Reply || self.is_audit()),
+                "needs the id of the record that it is about",
+            ),
+            (self.note.is_some() == self.is_audit(), "has no note inside"),
+            (
+                self.pins.is_empty() || !(kind == Lock || self.is_audit()),
+                "has no anchors",
+            ),
+            (
+                self.mission.is_none() || matches!(kind, Note | Trail | Perspective | Lock),
+                "belongs to no mission",
+            ),
+        ];
+        match rules.iter().find(|it| !it.0) {
+            Some((_, rule)) => Err(Error::Invalid(format!("a {} {rule}", kind.word()))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A record with its author's key and signature. It prints as one line: key, signature, JSON.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sealed {
+    pub(crate) key: PublicKey,
+    signature: Signature,
+    body: String,
+}
+
+impl fmt::Display for Sealed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.key, self.signature, self.body)
+    }
+}
+
+fn malformed() -> Error {
+    Error::Damaged("a record is malformed, or a later version has written it".to_owned())
+}
+
+impl Sealed {
+    pub(crate) fn new(body: &Body, key: &SigningKey) -> Sealed {
+        let body = body.json();
+        Sealed {
+            key: key.public_key(),
+            signature: sign_authored(key, body.as_bytes()),
+            body,
+        }
+    }
+
+    /// Reads the printed form. It does not check the signature.
+    pub(crate) fn parse(line: &[u8]) -> Result<Sealed, Error> {
+        at_most("bytes in a record", line.len(), SEALED_BYTES_MAX)?;
+        let parse = || {
+            let mut parts = str::from_utf8(line)
+                .ok()
+                .filter(|it| !it.contains(['\n', '\r']))?
+                .splitn(3, ' ');
+            Some(Sealed {
+                key: parts.next()?.parse().ok()?,
+                signature: parts.next()?.parse().ok()?,
+                body: parts.next()?.to_owned(),
+            })
+        };
+        parse().ok_or_else(malformed)
+    }
+}
+
+/// A decoded record.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    pub(crate) id: String,
+    pub(crate) body: Body,
+    /// A carry-forward has no signature: the journal proves it.
+    pub(crate) sealed: Option<Sealed>,
+    /// The note of a promotion or a rejection.
+    pub(crate) note: Option<Arc<Entry>>,
+    terms: OnceLock<BTreeSet<String>>,
+}
+
+fn id_of(json: &str) -> String {
+    Digest::of(json.as_bytes()).to_string()[..ID_DIGITS].to_owned()
+}
+
+impl Entry {
+    pub(crate) fn unsigned(body: Body) -> Entry {
+        Entry {
+            id: id_of(&body.json()),
+            body,
+            sealed: None,
+            note: None,
+            terms: OnceLock::new(),
+        }
+    }
+
+    /// Decodes a record that was verified when it was stored.
+    pub(crate) fn decode(sealed: Sealed) -> Result<Entry, Error> {
+        let body: Body = serde_json::from_str(&sealed.body).map_err(|_| malformed())?;
+        let note = body
+            .note
+            .as_ref()
+            .map(|it| Entry::decode(Sealed::parse(it.as_bytes())?))
+            .transpose()?;
+        Ok(Entry {
+            id: id_of(&sealed.body),
+            body,
+            sealed: Some(sealed),
+            note: note.map(Arc::new),
+            terms: OnceLock::new(),
+        })
+    }
+
+    /// Decodes a record, and checks its signature and shape. The caller checks whose key has signed.
+    pub(crate) fn open(line: &[u8]) -> Result<Entry, Error> {
+        let entry = Entry::decode(Sealed::parse(line)?)?;
+        entry.verify()?;
+        Ok(entry)
+    }
+
+    pub(crate) fn verify(&self) -> Result<(), Error> {
+        let is_signed =
+            |it: &Sealed| verify_authored(&it.key, it.body.as_bytes(), &it.signature).is_ok();
+        if !self.sealed.as_ref().is_some_and(is_signed) {
+            return Err(Error::Damaged(format!(
+                "the signature of record {} is not valid",
+                self.id
+            )));
+        }
+        self.body.validate()?;
+        self.note.as_deref().map_or(Ok(()), Entry::verify)
+    }
+
+    pub(crate) fn line(&self) -> String {
+        self.sealed
+            .as_ref()
+            .map(Sealed::to_string)
+            .unwrap_or_default()
+    }
+
+    /// The terms of the text and of the anchors.
+    pub(crate) fn terms(&self) -> &BTreeSet<String> {
+        let texts = || {
+            self.body
+                .pins
+                .iter()
+                .map(Pin::spec)
+                .chain([self.body.text.clone()])
+        };
+        self.terms
+            .get_or_init(|| texts().flat_map(|it| words::terms(&it)).collect())
+    }
+}
+
+/// Signs the draft in `answer`, on the author's machine. The brain stores the record when it gets the result.
+///
+/// # Errors
+/// [`Error::Refused`] if the draft says something else than `asked`.
+pub fn sign(
+    asked: &Remember,
+    answer: &Answer,
+    subject: &str,
+    key: &SigningKey,
+) -> Result<Request, Error> {
+    let is_as_asked = |body: &Body| {
+        let is_of = |id: &String| {
+            body.of
+                .as_ref()
+                .is_some_and(|it| it.starts_with(&id.trim().to_ascii_lowercase()))
+        };
+        (body.kind, body.author.as_str(), body.minutes) == (asked.kind, subject, minutes_of(asked))
+            && (&body.text, &body.evidence) == (&plain_text(&asked.text), &asked.evidence)
+            && asked
+                .of
+                .as_ref()
+                .map_or(body.of.is_none() || body.kind == Kind::Soul, is_of)
+            && (asked.on.is_empty() || asked.on.len() == body.pins.len() + body.paths.len())
+    };
+    let draft = answer
+        .draft
+        .as_deref()
+        .and_then(|it| serde_json::from_str(it).ok())
+        .filter(is_as_asked);
+    let body = draft.ok_or_else(|| {
+        Error::Refused(
+            "the brain has drafted another record than you asked for: nothing was signed"
+                .to_owned(),
+        )
+    })?;
+    Ok(Request::Signed(hex::encode(
+        Sealed::new(&body, key).to_string(),
+    )))
+}
+
+/// A signed note without anchors. It needs no snapshot.
+pub fn plain_note(
+    repository: &str,
+    author: &str,
+    text: &str,
+    now_ms: u64,
+    key: &SigningKey,
+) -> Sealed {
+    let body = Body {
+        repository: repository.to_owned(),
+        author: author.to_owned(),
+        time_ms: now_ms,
+        text: text.to_owned(),
+        ..Body::default()
+    };
+    Sealed::new(&body, key)
+}

@@ -1,0 +1,112 @@
+//! The brain of a clone. Its records, its key and its marks are in one folder.
+
+use std::path::{Path, PathBuf};
+
+use redlatch_base::{keys, world};
+use redlatch_brain_graph::{Paths, View};
+use redlatch_brain_model::{Answer, Request};
+use redlatch_types::SigningKey;
+
+use crate::brain::Brain;
+use crate::entry::sign;
+use crate::error::Error;
+use crate::marks::Marks;
+use crate::organism::{Caller, Organism};
+use crate::patch::setting;
+use crate::store::{Store, lock};
+
+/// The name of the repository, and of a subject that has no other.
+const LOCAL: &str = "local";
+
+/// The records and marks of a clone. Several processes may use them at once.
+pub struct Local {
+    folder: PathBuf,
+    store: Store,
+    marks: Marks,
+    organism: Organism,
+}
+
+impl Local {
+    /// The brain in `folder`. Nothing is created before the first write.
+    pub fn new(folder: &Path) -> Local {
+        Local {
+            folder: folder.to_owned(),
+            store: Store::in_folder(&folder.join("records")),
+            marks: Marks::in_folder(folder),
+            organism: Organism::default(),
+        }
+    }
+
+    /// Adds the blocks and missions of an organism. Its keys and maintainers do not apply to a clone.
+    #[must_use]
+    pub fn with_organism(self, organism: Organism) -> Local {
+        Local {
+            organism: Organism {
+                is_founded: false,
+                ..organism
+            },
+            ..self
+        }
+    }
+
+    /// The records.
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Answers a request, and signs a new record with the folder's key. The default subject is git's `user.name`.
+    ///
+    /// # Errors
+    /// As [`Brain::answer`].
+    pub fn answer(
+        &self,
+        view: View<'_>,
+        subject: Option<&str>,
+        request: &Request,
+        now_ms: u64,
+    ) -> Result<Answer, Error> {
+        let has_author = matches!(
+            request,
+            Request::Remember(_) | Request::Prove(_) | Request::Apply(_)
+        );
+        let subject = subject.map(str::to_owned).or_else(|| {
+            has_author
+                .then(|| setting(view.repository, "user.name"))
+                .flatten()
+        });
+        let caller = Caller {
+            subject: subject.unwrap_or_else(|| LOCAL.to_owned()),
+            ..Caller::default()
+        };
+        let brain = Brain {
+            view,
+            name: LOCAL,
+            paths: &Paths::all(),
+            store: &self.store,
+            shared: &self.store,
+            marks: &self.marks,
+            organism: &self.organism,
+        };
+        let answer = brain.answer(request, &caller, now_ms)?;
+        match request {
+            Request::Remember(asked) => brain.answer(
+                &sign(asked, &answer, &caller.subject, &self.key()?)?,
+                &caller,
+                now_ms,
+            ),
+            _ => Ok(answer),
+        }
+    }
+
+    fn key(&self) -> Result<SigningKey, Error> {
+        let (_turn, path) = (
+            lock(&self.folder, "author.lock")?,
+            self.folder.join("author.key"),
+        );
+        Ok(if path.exists() {
+            keys::load_key(&path)
+        } else {
+            keys::create_key(&path, &mut world::rng())
+        }?)
+    }
+}

@@ -1,0 +1,97 @@
+//! Keeps proof marks, and says why one is void (M1-I4).
+
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use redlatch_base::file::{self, Access};
+use redlatch_brain_model::record::Mark;
+
+use crate::error::Error;
+use crate::store::lock;
+
+/// How long a mark is valid.
+pub(crate) const MARK_SECONDS: u64 = 600;
+const FILE: &str = "marks.json";
+
+/// The unused proof marks of one brain. The default keeps them in memory, so a restart voids them.
+#[derive(Debug, Default)]
+pub struct Marks {
+    held: Mutex<Vec<Mark>>,
+    folder: Option<PathBuf>,
+}
+
+impl Marks {
+    /// The marks of a clone, where each command is a process.
+    pub fn in_folder(folder: &Path) -> Marks {
+        Marks {
+            folder: Some(folder.to_owned()),
+            ..Marks::default()
+        }
+    }
+
+    pub(crate) fn all(&self) -> Result<Vec<Mark>, Error> {
+        let Some(folder) = &self.folder else {
+            return Ok(self
+                .held
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone());
+        };
+        // A damaged file has no marks.
+        let bytes = file::read_if_exists(&folder.join(FILE))?;
+        Ok(bytes
+            .and_then(|it| serde_json::from_slice(&it).ok())
+            .unwrap_or_default())
+    }
+
+    /// Runs `work` as the only user of the marks. Its changes count only if it succeeds.
+    pub(crate) fn change<R>(
+        &self,
+        work: impl FnOnce(&mut Vec<Mark>) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(folder) = &self.folder else {
+            let mut marks = held.clone();
+            return work(&mut marks).inspect(|_| *held = marks);
+        };
+        let _turn = lock(folder, "marks.lock")?;
+        let mut marks = self.all()?;
+        let result = work(&mut marks)?;
+        file::replace_file(
+            &folder.join(FILE),
+            serde_json::json!(marks).to_string().as_bytes(),
+            Access::Private,
+        )?;
+        Ok(result)
+    }
+}
+
+/// Whether two marks are of one agent for one file. The brain keeps only the later one.
+pub(crate) fn is_same_slot(one: &Mark, other: &Mark) -> bool {
+    one.agent == other.agent && one.path == other.path
+}
+
+/// Why no mark in `held` stands for `new`, which is the mark that `prove` would give now.
+pub(crate) fn why_void(held: &[Mark], new: &Mark) -> Option<&'static str> {
+    let Some(mark) = held.iter().find(|it| is_same_slot(it, new)) else {
+        return Some("you have no mark for it");
+    };
+    let age = new.expires.checked_sub(mark.expires);
+    let differences = [
+        (
+            mark.digest != new.digest,
+            "the file has changed since your mark",
+        ),
+        (
+            mark.generation != new.generation,
+            "the brain has read another commit since your mark",
+        ),
+        (
+            mark.scope != new.scope,
+            "your mark is for another mission, or other served paths",
+        ),
+        (age.is_none(), "the clock has gone back since your mark"),
+        (age >= Some(MARK_SECONDS), "your mark has expired"),
+    ];
+    differences.into_iter().find(|it| it.0).map(|it| it.1)
+}

@@ -1,0 +1,263 @@
+//! Applies a patch with a temporary index and temporary objects. The repository does not change, and nothing of it runs.
+
+use std::io::{self, Seek, Write};
+use std::process::Command;
+
+use redlatch_base::file::{self, Access};
+use redlatch_brain_graph::{self as graph, ObjectId, Paths, Repository, path_text};
+use redlatch_brain_model::{Answer, Limit, LimitKind};
+
+use crate::error::{Error, at_most};
+
+/// The most bytes of a patch.
+pub const PATCH_BYTES_MAX: usize = 1 << 20;
+const FILES_MAX: usize = 256;
+/// With these settings of a clone, git would write beside the temporary index, or change the patch.
+const SETTINGS: [&str; 5] = [
+    "core.splitIndex=false",
+    "core.sparseCheckout=false",
+    "index.sparse=false",
+    "apply.whitespace=nowarn",
+    "apply.ignoreWhitespace=no",
+];
+
+/// A commit with a patch on top.
+pub(crate) struct Patched<'a> {
+    repository: &'a Repository,
+    base: String,
+    tree: String,
+    folder: tempfile::TempDir,
+}
+
+/// A file that differs from the base.
+pub(crate) struct Difference {
+    pub(crate) path: String,
+    /// The blob in the base.
+    pub(crate) old: Option<String>,
+    pub(crate) is_deleted: bool,
+}
+
+fn io_error(what: &'static str) -> impl Fn(io::Error) -> Error {
+    move |source| graph::Error::Io { what, source }.into()
+}
+
+fn first_line(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes)
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
+    output.split(|it| *it == 0).filter(|it| !it.is_empty())
+}
+
+fn permitted(paths: &Paths, path: &[u8]) -> Result<String, Error> {
+    let path = path_text(path);
+    match paths.permits(&path) {
+        true => Ok(path),
+        false => Err(Error::Refused(format!(
+            "{path} is outside the served paths"
+        ))),
+    }
+}
+
+impl<'a> Patched<'a> {
+    /// Applies `patch` to `base`, if it names only permitted files.
+    pub(crate) fn new(
+        repository: &'a Repository,
+        base: ObjectId,
+        paths: &Paths,
+        patch: &str,
+    ) -> Result<Patched<'a>, Error> {
+        at_most("bytes in the patch", patch.len(), PATCH_BYTES_MAX)?;
+        let patch = patch.trim_start_matches('\u{feff}');
+        let ending = if patch.ends_with('\n') { "" } else { "\n" };
+        let patch = format!("{patch}{ending}");
+        let folder = tempfile::tempdir().map_err(io_error("create a temporary folder"))?;
+        let info = folder.path().join("objects/info");
+        file::create_private_folder(&info)?;
+        let objects = repository.common_dir().join("objects");
+        file::create_file(
+            &info.join("alternates"),
+            objects.as_os_str().as_encoded_bytes(),
+            Access::Private,
+        )?;
+        let mut patched = Patched {
+            repository,
+            base: base.to_string(),
+            tree: String::new(),
+            folder,
+        };
+        // Check the names first: a failure must say nothing about a file that is not served. Only the reversed patch
+        // lists the sources of renames and copies.
+        for direction in ["--no-reverse", "--reverse"] {
+            let listing = patched.apply(&["--numstat", "-z", direction], &patch)?;
+            at_most("files in the patch", records(&listing).count(), FILES_MAX)?;
+            for record in records(&listing) {
+                let path = permitted(
+                    paths,
+                    record
+                        .splitn(3, |it| *it == b'\t')
+                        .last()
+                        .unwrap_or_default(),
+                )?;
+                if record.starts_with(b"-") {
+                    return Err(Error::Invalid(format!(
+                        "{path} is binary: commit it with git"
+                    )));
+                }
+            }
+        }
+        patched.run(&["read-tree", &patched.base], "")?;
+        patched.apply(&["--cached"], &patch)?;
+        patched.tree = first_line(&patched.run(&["write-tree"], "")?);
+        Ok(patched)
+    }
+
+    fn git(&self) -> Command {
+        let (mut git, folder) = (self.repository.git(), self.folder.path());
+        git.current_dir(folder)
+            .env("GIT_INDEX_FILE", folder.join("index"))
+            .env("GIT_OBJECT_DIRECTORY", folder.join("objects"));
+        git.args(SETTINGS.iter().flat_map(|it| ["-c", it]));
+        git
+    }
+
+    fn run(&self, arguments: &[&str], input: &str) -> Result<Vec<u8>, Error> {
+        self.finish(self.git(), arguments, input)
+    }
+
+    fn finish(&self, mut git: Command, arguments: &[&str], input: &str) -> Result<Vec<u8>, Error> {
+        let stage = |mut file: std::fs::File| {
+            file.write_all(input.as_bytes())
+                .and_then(|()| file.rewind())
+                .map(|()| file)
+        };
+        let stdin = tempfile::tempfile_in(self.folder.path())
+            .and_then(stage)
+            .map_err(io_error("write a temporary file"))?;
+        let output = git
+            .args(arguments)
+            .stdin(stdin)
+            .output()
+            .map_err(io_error("start git"))?;
+        match output.status.success() {
+            true => Ok(output.stdout),
+            false => Err(graph::Error::Git {
+                command: arguments[0].to_owned(),
+                cause: first_line(&output.stderr),
+            }
+            .into()),
+        }
+    }
+
+    fn apply(&self, options: &[&str], patch: &str) -> Result<Vec<u8>, Error> {
+        self.run(&[&["apply"], options].concat(), patch)
+            .map_err(|error| match error {
+                Error::Graph(graph::Error::Git { cause, .. }) => {
+                    let advice = match patch.contains("\r\n") {
+                        true => "it has CRLF line ends, which must match those of the file",
+                        false => "make it with `git diff` against that commit",
+                    };
+                    Error::Invalid(format!(
+                        "the patch does not fit commit {:.12} ({}): {advice}",
+                        self.base,
+                        cause.trim_start_matches("error: ")
+                    ))
+                }
+                other => other,
+            })
+    }
+
+    /// The touched files. A rename is a deletion and an addition.
+    pub(crate) fn differences(&self, paths: &Paths) -> Result<Vec<Difference>, Error> {
+        let arguments = [
+            "diff-tree",
+            "-r",
+            "-z",
+            "--raw",
+            "--no-abbrev",
+            "--no-renames",
+            "--ignore-submodules=none",
+            &self.base,
+            &self.tree,
+        ];
+        let output = self.run(&arguments, "")?;
+        let (mut records, mut differences) = (records(&output), Vec::new());
+        while let (Some(head), Some(path)) = (records.next(), records.next()) {
+            let head = String::from_utf8_lossy(head);
+            let old = head
+                .split(' ')
+                .nth(2)
+                .filter(|_| !head.ends_with('A'))
+                .map(str::to_owned);
+            differences.push(Difference {
+                path: permitted(paths, path)?,
+                old,
+                is_deleted: head.ends_with('D'),
+            });
+        }
+        match differences.is_empty() {
+            true => Err(Error::Invalid("the patch changes nothing".to_owned())),
+            false => Ok(differences),
+        }
+    }
+
+    /// Creates the commit. Returns its id, and a pack of its new objects.
+    pub(crate) fn commit(
+        &self,
+        message: &str,
+        (name, email): (&str, &str),
+        seconds: u64,
+    ) -> Result<(String, Vec<u8>), Error> {
+        let mut git = self.git();
+        for role in ["AUTHOR", "COMMITTER"] {
+            git.env(format!("GIT_{role}_NAME"), name)
+                .env(format!("GIT_{role}_EMAIL"), email)
+                .env(format!("GIT_{role}_DATE"), format!("@{seconds} +0000"));
+        }
+        let arguments = ["commit-tree", "--no-gpg-sign", "-p", &self.base, &self.tree];
+        let commit = first_line(&self.finish(git, &arguments, &format!("{message}\n"))?);
+        let pack = self.run(
+            &["pack-objects", "--quiet", "--revs", "--stdout"],
+            &format!("{commit}\n^{}\n", self.base),
+        )?;
+        Ok((commit, pack))
+    }
+}
+
+/// Moves the candidate commit of an answer into the caller's clone. No ref changes.
+///
+/// # Errors
+/// If git cannot unpack the commit.
+pub fn receive(repository: &Repository, answer: &mut Answer) -> Result<(), Error> {
+    let Some(candidate) = &mut answer.candidate else {
+        return Ok(());
+    };
+    let (Some(pack), Some(commit)) = (candidate.pack.take(), &candidate.commit) else {
+        return Ok(());
+    };
+    let pack = hex::decode(pack)
+        .map_err(|_| Error::Invalid("the pack of the candidate is not hexadecimal".to_owned()))?;
+    repository.run(&["unpack-objects", "-q"], &pack)?;
+    repository.resolve(commit)?;
+    if repository.resolve(&answer.commit).is_err() {
+        let text = format!(
+            "your clone lacks the parent {:.12}: run `git fetch` before you land",
+            answer.commit
+        );
+        answer.limits.push(Limit {
+            kind: LimitKind::Lag,
+            text,
+        });
+    }
+    Ok(())
+}
+
+/// A value of git's configuration.
+pub(crate) fn setting(repository: &Repository, name: &str) -> Option<String> {
+    let output = repository.run(&["config", "--get", name], &[]).ok()?;
+    Some(first_line(&output)).filter(|it| !it.is_empty())
+}

@@ -1,0 +1,286 @@
+//! The store of all records. It only grows, and the number of its records is its revision.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+
+use redlatch_base::file::{self, FileError};
+use redlatch_base::text::without_byte_order_mark;
+use redlatch_service::store::{self as disk, StoreError, Table};
+use redlatch_types::Digest;
+
+use crate::entry::{Entry, Sealed};
+use crate::error::Error;
+
+/// The key is the revision, and the value is the printed [`Sealed`].
+const RECORDS: Table = Table("brain-records");
+/// The start of a backup. The number of records and their digest follow.
+const BACKUP_HEADER: &str = "redlatch-brain-backup/1";
+/// The most bytes of a backup.
+pub const BACKUP_BYTES_MAX: u64 = 1 << 30;
+
+/// The records of one revision, oldest first.
+pub(crate) type Entries = Arc<Vec<Arc<Entry>>>;
+/// Writes records durably, after this many older ones.
+type Append = Box<dyn Fn(u64, &[Arc<Entry>]) -> Result<(), StoreError> + Send>;
+
+/// The authored records of a brain, or the shared ones of all brains.
+pub struct Store(Backing);
+
+enum Backing {
+    Open(Open),
+    Folder(PathBuf),
+}
+
+struct Open {
+    /// A writer holds this lock during the sync. Readers never take it.
+    append: Mutex<Append>,
+    entries: RwLock<Entries>,
+}
+
+/// What two stores must have in common to be equal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Summary {
+    /// The number of records.
+    pub records: u64,
+    /// The digest of all records, in their order.
+    pub digest: String,
+}
+
+/// Waits for the lock of a file. Closing the file releases it.
+pub(crate) fn lock(folder: &Path, name: &str) -> Result<File, Error> {
+    file::create_private_folder(folder)?;
+    let path = folder.join(name);
+    let locked = File::create(&path).and_then(|file| file.lock().map(|()| file));
+    Ok(locked.map_err(FileError::io("lock", &path))?)
+}
+
+impl Open {
+    fn new(disk: impl disk::Store) -> Result<Open, Error> {
+        let rows = disk.range(RECORDS, &[], None, usize::MAX)?;
+        let entries = rows
+            .iter()
+            .map(|(_, line)| Entry::decode(Sealed::parse(line)?).map(Arc::new));
+        let entries = RwLock::new(Arc::new(entries.collect::<Result<_, _>>()?));
+        let append = move |older: u64, added: &[Arc<Entry>]| {
+            let mut rows = (older + 1..).zip(added);
+            disk.write(|table| {
+                rows.try_for_each(|(revision, it)| {
+                    table.put(RECORDS, &revision.to_be_bytes(), it.line().as_bytes())
+                })
+            })
+        };
+        Ok(Open {
+            append: Mutex::new(Box::new(append)),
+            entries,
+        })
+    }
+
+    #[cfg(not(madsim))]
+    fn in_folder(folder: &Path) -> Result<Open, Error> {
+        Open::new(disk::RedbStore::open(disk::DataFolder::open(folder)?)?)
+    }
+
+    #[cfg(madsim)]
+    fn in_folder(folder: &Path) -> Result<Open, Error> {
+        Err(StoreError::Failed(format!(
+            "the simulated world has no folder {}",
+            folder.display()
+        ))
+        .into())
+    }
+
+    fn entries(&self) -> Entries {
+        self.entries
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Stores the records that `choose` returns for the latest revision. Returns the revision before and after.
+    fn extend(
+        &self,
+        choose: impl FnOnce(&[Arc<Entry>]) -> Result<Vec<Arc<Entry>>, Error>,
+    ) -> Result<(u64, u64), Error> {
+        let append = self.append.lock().unwrap_or_else(PoisonError::into_inner);
+        let (older, added) = {
+            let entries = self.entries();
+            (entries.len() as u64, choose(&entries)?)
+        };
+        let revision = older + added.len() as u64;
+        if !added.is_empty() {
+            append(older, &added)?;
+            Arc::make_mut(&mut self.entries.write().unwrap_or_else(PoisonError::into_inner))
+                .extend(added);
+        }
+        Ok((older, revision))
+    }
+}
+
+/// Whether `stored`, which has the id of `entry`, is the same record.
+fn is_stored(entry: &Entry, stored: Option<&Arc<Entry>>) -> Result<bool, Error> {
+    match stored {
+        Some(it) if it.body != entry.body => Err(Error::Refused(format!(
+            "another record has the id {}: write yours again",
+            it.id
+        ))),
+        stored => Ok(stored.is_some()),
+    }
+}
+
+fn summary_of<'a>(lines: impl Iterator<Item = &'a str>) -> Summary {
+    let (mut records, mut digest) = (0, Digest::of(&[]));
+    for line in lines {
+        (records, digest) = (records + 1, Digest::of_parts(&[&digest.0, line.as_bytes()]));
+    }
+    Summary {
+        records,
+        digest: digest.to_string(),
+    }
+}
+
+fn header_of(summary: &Summary) -> String {
+    format!("{BACKUP_HEADER} {} {}", summary.records, summary.digest)
+}
+
+impl Store {
+    /// The records on a disk that stays open.
+    ///
+    /// # Errors
+    /// If the disk cannot be read, or a record is malformed.
+    pub fn over(disk: impl disk::Store) -> Result<Store, Error> {
+        Ok(Store(Backing::Open(Open::new(disk)?)))
+    }
+
+    /// The records in a folder that several short processes use. Each call opens the folder in its turn, and only a write
+    /// creates it.
+    pub fn in_folder(folder: &Path) -> Store {
+        Store(Backing::Folder(folder.to_owned()))
+    }
+
+    fn with<R>(&self, work: impl FnOnce(&Open) -> Result<R, Error>) -> Result<R, Error> {
+        match &self.0 {
+            Backing::Open(open) => work(open),
+            Backing::Folder(folder) => {
+                let _turn = lock(folder, "TURN")?;
+                let open = Open::in_folder(folder)?;
+                work(&open)
+            }
+        }
+    }
+
+    pub(crate) fn entries(&self) -> Result<Entries, Error> {
+        match &self.0 {
+            Backing::Folder(folder) if !folder.exists() => Ok(Entries::default()),
+            _ => self.with(|open| Ok(open.entries())),
+        }
+    }
+
+    /// Stores a verified record if `check` accepts the latest revision. A repeat changes nothing. Returns the revision.
+    pub(crate) fn insert(
+        &self,
+        entry: &Arc<Entry>,
+        check: impl FnOnce(&[Arc<Entry>]) -> Result<(), Error>,
+    ) -> Result<u64, Error> {
+        let choose = |entries: &[Arc<Entry>]| match is_stored(
+            entry,
+            entries.iter().find(|it| it.id == entry.id),
+        )? {
+            true => Ok(Vec::new()),
+            false => check(entries).map(|()| vec![entry.clone()]),
+        };
+        Ok(self.with(|open| open.extend(choose))?.1)
+    }
+
+    /// Stores a record durably, and returns the revision. It checks the signature, but not what the author may write.
+    ///
+    /// # Errors
+    /// If the record is not valid, or the disk fails.
+    pub fn add(&self, sealed: &Sealed) -> Result<u64, Error> {
+        self.insert(
+            &Arc::new(Entry::open(sealed.to_string().as_bytes())?),
+            |_| Ok(()),
+        )
+    }
+
+    /// The number of records.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn revision(&self) -> Result<u64, Error> {
+        Ok(self.entries()?.len() as u64)
+    }
+
+    /// The number of records and their digest.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn summary(&self) -> Result<Summary, Error> {
+        let lines: Vec<String> = self.entries()?.iter().map(|it| it.line()).collect();
+        Ok(summary_of(lines.iter().map(String::as_str)))
+    }
+
+    /// All records as text: a header, then one line for each.
+    ///
+    /// # Errors
+    /// If the folder cannot be read, or a stored signature is not valid.
+    pub fn backup(&self) -> Result<Vec<u8>, Error> {
+        let entries = self.entries()?;
+        let lines: Vec<String> = entries
+            .iter()
+            .map(|it| it.verify().map(|()| it.line()))
+            .collect::<Result<_, _>>()?;
+        let header = header_of(&summary_of(lines.iter().map(String::as_str)));
+        Ok([header]
+            .into_iter()
+            .chain(lines)
+            .map(|it| it + "\n")
+            .collect::<String>()
+            .into_bytes())
+    }
+
+    /// Adds the records of a backup that this store lacks, all or none. Returns their number.
+    ///
+    /// # Errors
+    /// [`Error::Damaged`] if a signature is not valid or a record is missing, and if the disk fails.
+    pub fn restore(&self, backup: &[u8]) -> Result<u64, Error> {
+        let text = str::from_utf8(without_byte_order_mark(backup))
+            .ok()
+            .filter(|it| it.starts_with(BACKUP_HEADER));
+        let mut lines = text
+            .ok_or_else(|| {
+                Error::Damaged("this is no backup of a brain, or it is not UTF-8".to_owned())
+            })?
+            .lines();
+        let header = lines.next().unwrap_or_default();
+        let mut restored = Vec::new();
+        for (number, line) in (2..).zip(lines.clone()) {
+            let entry = Entry::open(line.as_bytes());
+            restored.push(Arc::new(entry.map_err(|error| {
+                Error::Damaged(format!("line {number} of the backup: {error}"))
+            })?));
+        }
+        if header != header_of(&summary_of(lines)) {
+            return Err(Error::Damaged(
+                "the backup does not match its first line: records are missing or added".to_owned(),
+            ));
+        }
+        let choose = |entries: &[Arc<Entry>]| {
+            let mut known: BTreeMap<&str, &Arc<Entry>> =
+                entries.iter().map(|it| (it.id.as_str(), it)).collect();
+            let mut missing = Vec::new();
+            for entry in &restored {
+                if !is_stored(entry, known.insert(&entry.id, entry))? {
+                    missing.push(entry.clone());
+                }
+            }
+            Ok(missing)
+        };
+        self.with(|open| open.extend(choose))
+            .map(|(before, after)| after - before)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,447 @@
+//! The commands for records, proof marks and patches, and the text of their answers.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use redlatch_brain_memory::{BACKUP_BYTES_MAX, Local, PATCH_BYTES_MAX};
+use redlatch_brain_model::record::{
+    Apply, Candidate, Kind, Prove, Query, Recall, Record, Remember, State,
+};
+use redlatch_brain_model::{Answer, Request};
+use redlatch_client::{ExitCode, Failure, escape};
+use redlatch_link::file::{self, Access};
+use redlatch_types::time::rfc3339;
+use serde_json::{Value, json};
+
+/// The commands that become a request.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Records {
+    /// Keep what you have learned. The note goes stale when an anchor changes.
+    Note {
+        /// The claim, in Markdown.
+        text: String,
+        /// A path, PATH:SYMBOL or PATH:FIRST-LAST that the note is about. Repeat it for more.
+        #[arg(long, value_name = "ANCHOR")]
+        on: Vec<String>,
+        /// What supports the claim: a commit, a receipt, a test. Repeat it for more.
+        #[arg(long, value_name = "TEXT")]
+        evidence: Vec<String>,
+        /// The note that this one supersedes. Without --on, its anchors are kept.
+        #[arg(long, value_name = "ID")]
+        of: Option<String>,
+    },
+    /// List records, or show one with its history. This also resumes a trail and opens a perspective.
+    Recall {
+        /// An id, or a kind: notes, reports, trails, perspectives, locks, promotions, rejections, soul.
+        what: Option<String>,
+        /// Also list superseded, settled and expired records.
+        #[arg(long)]
+        all: bool,
+    },
+    /// Share a note with all repositories. Unless a maintainer wrote it, another subject must do this.
+    Promote {
+        /// The note, or the rejection to overturn.
+        id: String,
+        /// How you have verified it.
+        reason: Option<String>,
+    },
+    /// Refuse to share a note, or withdraw its promotion.
+    Reject {
+        /// The note, or its promotion.
+        id: String,
+        /// Why.
+        reason: String,
+    },
+    /// Put a report into the mailbox, for example about a wrong answer.
+    Report {
+        /// What has happened.
+        text: String,
+        /// A place that the report is about. Repeat it for more.
+        #[arg(long, value_name = "ANCHOR")]
+        on: Vec<String>,
+    },
+    /// Settle a report.
+    Reply {
+        /// The report.
+        id: String,
+        /// The answer.
+        text: String,
+    },
+    /// Keep the places that you have visited, to resume later.
+    Trail {
+        /// Your remark.
+        text: String,
+        /// A visited place. Repeat it for more.
+        #[arg(long, value_name = "ANCHOR", required = true)]
+        on: Vec<String>,
+        /// The last step of the trail that this step continues.
+        #[arg(long, value_name = "ID")]
+        of: Option<String>,
+    },
+    /// Save a query at this commit.
+    Perspective {
+        /// The query.
+        #[arg(value_parser = PossibleValuesParser::new(["seek", "impact", "context", "north"]).try_map(|it| serde_json::from_value::<Query>(json!(it))))]
+        query: Query,
+        /// Its words, target or anchors.
+        #[arg(required = true)]
+        input: Vec<String>,
+    },
+    /// Tell others that you work on some paths. A lock warns, and never blocks.
+    Lock {
+        /// Files and folders, from the top of the repository.
+        #[arg(required_unless_present = "of")]
+        paths: Vec<String>,
+        /// What you do there.
+        #[arg(long, value_name = "TEXT")]
+        why: Option<String>,
+        /// How long the lock lasts, at most 1440 [default: 60].
+        #[arg(long)]
+        minutes: Option<u32>,
+        /// The lock to renew.
+        #[arg(long, value_name = "ID")]
+        of: Option<String>,
+    },
+    /// Release a lock.
+    Unlock {
+        /// The lock.
+        id: String,
+    },
+    /// Choose the handover document that `north` shows.
+    Soul {
+        /// The document.
+        path: String,
+    },
+    /// Show the impact of a file, and get the mark that `apply` needs for it.
+    Prove {
+        /// A path, also of a new file, or PATH:SYMBOL.
+        target: String,
+    },
+    /// Preview a patch. With --message, consume your marks and create a commit on no branch.
+    Apply {
+        /// The output of `git diff`. `-` reads standard input.
+        patch: PathBuf,
+        /// The message of the commit.
+        #[arg(short, long, value_name = "TEXT")]
+        message: Option<String>,
+    },
+}
+
+/// The commands that need only the store of a clone.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Backups {
+    /// Write all records of this clone to a new file.
+    Backup {
+        /// The file.
+        file: PathBuf,
+    },
+    /// Verify the signatures in a backup, and add the records that this clone lacks.
+    Restore {
+        /// The backup.
+        file: PathBuf,
+    },
+}
+
+impl Records {
+    /// The request of this command.
+    pub(crate) fn request(self) -> Result<Request, Failure> {
+        let record = |kind, text, on, of| Remember {
+            kind,
+            text,
+            on,
+            of,
+            ..Remember::default()
+        };
+        let about = |kind, id, text| record(kind, text, Vec::new(), Some(id));
+        Ok(Request::Remember(match self {
+            Records::Note {
+                text,
+                on,
+                evidence,
+                of,
+            } => Remember {
+                evidence,
+                ..record(Kind::Note, text, on, of)
+            },
+            Records::Promote { id, reason } => {
+                about(Kind::Promotion, id, reason.unwrap_or_default())
+            }
+            Records::Reject { id, reason } => about(Kind::Rejection, id, reason),
+            Records::Report { text, on } => record(Kind::Report, text, on, None),
+            Records::Reply { id, text } => about(Kind::Reply, id, text),
+            Records::Trail { text, on, of } => record(Kind::Trail, text, on, of),
+            Records::Perspective { query, input } => {
+                let (text, on) = (
+                    input.join(" "),
+                    if query == Query::Context {
+                        input
+                    } else {
+                        Vec::new()
+                    },
+                );
+                Remember {
+                    query: Some(query),
+                    ..record(Kind::Perspective, text, on, None)
+                }
+            }
+            Records::Lock {
+                paths,
+                why,
+                minutes,
+                of,
+            } => Remember {
+                minutes,
+                ..record(Kind::Lock, why.unwrap_or_default(), paths, of)
+            },
+            Records::Unlock { id } => Remember {
+                minutes: Some(0),
+                ..about(Kind::Lock, id, String::new())
+            },
+            Records::Soul { path } => record(Kind::Soul, String::new(), vec![path], None),
+            Records::Recall { what, all } => {
+                let kind = what.as_deref().and_then(kind_named);
+                return Ok(Request::Recall(Recall {
+                    id: what.filter(|_| kind.is_none()),
+                    kind,
+                    all,
+                }));
+            }
+            Records::Prove { target } => return Ok(Request::Prove(Prove { target })),
+            Records::Apply { patch, message } => {
+                return Ok(Request::Apply(Apply {
+                    patch: read_patch(&patch)?,
+                    message,
+                }));
+            }
+        }))
+    }
+}
+
+/// The kind that a word names, also in the plural.
+fn kind_named(word: &str) -> Option<Kind> {
+    let word = word
+        .to_lowercase()
+        .replace("mailbox", "report")
+        .replace("replies", "reply");
+    Kind::ALL
+        .into_iter()
+        .find(|it| it.word() == word.strip_suffix('s').unwrap_or(&word))
+}
+
+fn read_patch(path: &Path) -> Result<String, Failure> {
+    let source = if path == Path::new("-") {
+        Path::new("/dev/stdin")
+    } else {
+        path
+    };
+    String::from_utf8(file::read_at_most(source, PATCH_BYTES_MAX as u64)?).map_err(|_| {
+        Failure::new(
+            ExitCode::Usage,
+            format!("the patch {} is not UTF-8", path.display()),
+        )
+        .hint("write it with `git diff --output FILE`")
+    })
+}
+
+impl Backups {
+    /// Runs the command on the brain in `folder`. Returns its text and its JSON.
+    pub(crate) fn run(self, folder: &Path) -> Result<(String, Value), Failure> {
+        let local = Local::new(folder);
+        match self {
+            Backups::Backup { file } => {
+                let backup = local.store().backup()?;
+                file::create_file(&file, &backup, Access::Private)?;
+                let records = backup.iter().filter(|it| **it == b'\n').count() - 1;
+                Ok((
+                    format!("records in the backup: {records}\n"),
+                    json!({ "records": records }),
+                ))
+            }
+            Backups::Restore { file } => {
+                let added = local
+                    .store()
+                    .restore(&file::read_at_most(&file, BACKUP_BYTES_MAX)?)?;
+                Ok((
+                    format!("all signatures are valid; records added: {added}\n"),
+                    json!({ "added": added, "revision": local.store().revision()? }),
+                ))
+            }
+        }
+    }
+}
+
+/// The lines for the mission, the soul, the records, the mark and the candidate of an answer.
+pub(crate) fn show(answer: &Answer) -> String {
+    let mut lines = Vec::from_iter(
+        answer
+            .mission
+            .iter()
+            .map(|it| format!("mission {}", escape::value(it))),
+    );
+    lines.extend(answer.soul.iter().map(|it| {
+        let path = escape::value(&it.anchor.path);
+        format!(
+            "soul {path}: its citations are {} fresh, {} changed, {} missing, {} ambiguous",
+            it.fresh, it.changed, it.missing, it.ambiguous
+        )
+    }));
+    lines.extend(answer.records.iter().flat_map(record_lines));
+    lines.extend(answer.mark.iter().map(|it| {
+        format!(
+            "mark for {}: one use, until {}",
+            escape::value(&it.path),
+            time(it.expires)
+        )
+    }));
+    lines.extend(answer.candidate.iter().flat_map(candidate_lines));
+    lines.into_iter().map(|it| it + "\n").collect()
+}
+
+fn time(seconds: u64) -> String {
+    rfc3339(seconds.saturating_mul(1_000))
+}
+
+fn record_lines(record: &Record) -> Vec<String> {
+    let has_state = record.state != State::Fresh || matches!(record.kind, Kind::Note | Kind::Trail);
+    let state = if has_state {
+        format!(" ({})", record.state.word())
+    } else {
+        String::new()
+    };
+    let mut head = format!(
+        "{} {}{state} by {}, {}",
+        record.kind.word(),
+        escape::value(&record.id),
+        escape::value(&record.author),
+        time(record.time)
+    );
+    for (label, value) in [
+        ("in mission", &record.mission),
+        ("after", &record.of),
+        ("shared from", &record.origin),
+    ] {
+        head.extend(
+            value
+                .iter()
+                .map(|it| format!(", {label} {}", escape::value(it))),
+        );
+    }
+    head.extend(
+        record
+            .expires
+            .iter()
+            .map(|it| format!(", until {}", time(*it))),
+    );
+    // The bar keeps a line of the text from passing for a line of the brain.
+    let mut lines = vec![head];
+    lines.extend(
+        escape::lines(&record.text)
+            .lines()
+            .map(|it| format!("  | {it}")),
+    );
+    let places = record
+        .anchors
+        .iter()
+        .map(ToString::to_string)
+        .chain(record.paths.iter().cloned());
+    lines.extend(places.map(|it| format!("  on {}", escape::value(&it))));
+    lines.extend(
+        record
+            .changed
+            .iter()
+            .map(|it| format!("  stale: {}", escape::value(it))),
+    );
+    lines.extend(
+        record
+            .evidence
+            .iter()
+            .map(|it| format!("  evidence: {}", escape::value(it))),
+    );
+    lines
+}
+
+fn candidate_lines(candidate: &Candidate) -> Vec<String> {
+    let mut lines = Vec::new();
+    for file in &candidate.files {
+        let unproven = file
+            .unproven
+            .as_ref()
+            .map(|it| format!("  (prove it first: {})", escape::value(it)));
+        lines.push(format!(
+            "{:7} {}{}",
+            escape::value(&file.change),
+            escape::value(&file.path),
+            unproven.unwrap_or_default()
+        ));
+    }
+    let commit = candidate.commit.as_deref().map(escape::value);
+    lines
+        .extend(commit.map(|it| format!("commit {it}\nland it with: redlatch land --commit {it}")));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Program {
+        #[command(subcommand)]
+        command: Records,
+    }
+
+    fn request(line: &str) -> Value {
+        let program = Program::try_parse_from(line.split(' ')).unwrap();
+        json!(program.command.request().unwrap())
+    }
+
+    #[test]
+    fn commands_become_requests() {
+        let cases = [
+            (
+                "brain note slow --on a.rs:run",
+                json!({"remember": {"kind": "note", "text": "slow", "on": ["a.rs:run"]}}),
+            ),
+            (
+                "brain unlock ab12",
+                json!({"remember": {"kind": "lock", "text": "", "of": "ab12", "minutes": 0}}),
+            ),
+            (
+                "brain perspective seek retry pause",
+                json!({"remember": {"kind": "perspective", "text": "retry pause", "query": "seek"}}),
+            ),
+            ("brain recall Locks", json!({"recall": {"kind": "lock"}})),
+            (
+                "brain recall ab12 --all",
+                json!({"recall": {"id": "ab12", "all": true}}),
+            ),
+        ];
+        for (line, expected) in cases {
+            assert_eq!(request(line), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_text_of_a_record_cannot_pass_for_the_brain() {
+        let text = "fine\x1b[2J\nnote 000000000000 (fresh) by root".to_owned();
+        let record = Record {
+            author: "a\nb".to_owned(),
+            evidence: vec![text.clone()],
+            text,
+            ..Record::default()
+        };
+        let shown = show(&Answer {
+            records: vec![record],
+            ..Answer::default()
+        });
+        assert!(!shown.contains('\x1b'), "{shown}");
+        assert_eq!(
+            shown.lines().filter(|it| !it.starts_with("  ")).count(),
+            1,
+            "{shown}"
+        );
+    }
+}
