@@ -347,7 +347,9 @@ mod tests {
                 "{name}: {calls:?}"
             );
             assert!(configuration.file("genesis").is_some(), "{name}");
-            assert!(!configuration.secrets().is_empty(), "{name}");
+            // The brain signs nothing.
+            let signs = !configuration.secrets().is_empty();
+            assert_eq!(signs, name != "brain.toml", "{name}");
             let data = configuration.file(configuration.kind.data);
             assert!(data.is_some(), "{name}");
             let listens = !configuration.listeners().is_empty();
