@@ -26,7 +26,7 @@ const FILES: [(&str, &str); 4] = [
     ("secret/keys.py", "def master_key():\n    return 7\n"),
     (
         "HANDOVER.md",
-        "# Handover\n\nRead `src/retry.py`, and then `src/gone.py`.\n",
+        "# Handover\n\nRead `src/retry.py`, and then [the plan](plan.md).\n",
     ),
 ];
 
