@@ -199,14 +199,7 @@ impl Records {
                 ..about(Kind::Lock, id, String::new())
             },
             Records::Soul { path } => record(Kind::Soul, String::new(), vec![path], None),
-            Records::Recall { what, all } => {
-                let kind = what.as_deref().and_then(kind_named);
-                return Ok(Request::Recall(Recall {
-                    id: what.filter(|_| kind.is_none()),
-                    kind,
-                    all,
-                }));
-            }
+            Records::Recall { what, all } => return Ok(recall(what, all)),
             Records::Prove { target } => return Ok(Request::Prove(Prove { target })),
             Records::Apply { patch, message } => {
                 return Ok(Request::Apply(Apply {
@@ -216,6 +209,12 @@ impl Records {
             }
         }))
     }
+}
+
+fn recall(what: Option<String>, all: bool) -> Request {
+    let kind = what.as_deref().and_then(kind_named);
+    let id = what.filter(|_| kind.is_none());
+    Request::Recall(Recall { id, kind, all })
 }
 
 /// The kind that a word names, also in the plural.
