@@ -1,0 +1,387 @@
+//! The real work of a brain: its clone, its ingests, its checkpoints and its answers.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use redlatch_brain_extract::Parsers;
+use redlatch_brain_graph::{self as graph, ObjectId, Paths, Plan, Repository, Snapshot, View};
+use redlatch_brain_memory::checkpoint::Checkpoints;
+use redlatch_brain_memory::{Brain, Caller, Marks, Organism};
+use redlatch_brain_model::{Answer, Request};
+use redlatch_client::git::Git;
+use redlatch_link::exit::{ExitCode, Failure, chain};
+use redlatch_link::{file, world};
+
+use super::runtime::{Backend, Published};
+use super::stores::{SHARED, Stores, key_of};
+
+/// The only ref of a brain's clone.
+const FETCHED: &str = "refs/served";
+/// The default branch of a repository whose `HEAD` names a missing one, as after `git init --bare`.
+const MAIN: &str = "refs/heads/main";
+/// How often a running git looks whether its job is cancelled.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The job's deadline ends git earlier.
+const GIT_TIME_MAX: Duration = Duration::from_secs(24 * 3_600);
+const GIT_OUTPUT_BYTES_MAX: u64 = 1 << 20;
+
+/// Where a repository is, and what the brain may read of it.
+#[derive(Clone)]
+pub(super) struct Source {
+    pub(super) url: Option<String>,
+    pub(super) paths: Paths,
+}
+
+impl PartialEq for Source {
+    fn eq(&self, other: &Source) -> bool {
+        self.url == other.url && self.paths.patterns() == other.paths.patterns()
+    }
+}
+
+/// A snapshot with the clone that has its files.
+pub(super) struct Ingested {
+    repository: Repository,
+    pub(super) snapshot: Snapshot,
+    /// The journal's position before the fetch.
+    position: u64,
+}
+
+/// One request, with the facts of its moment.
+pub(super) struct Question {
+    pub(super) repository: String,
+    pub(super) request: Request,
+    pub(super) caller: Caller,
+    pub(super) organism: Organism,
+    pub(super) min_revision: u64,
+}
+
+pub(super) struct Disk {
+    data: PathBuf,
+    parsers: Parsers,
+    pub(super) stores: Stores,
+    /// The journal's latest position.
+    pub(super) position: AtomicU64,
+    /// The default branch of each repository that has been asked for it.
+    branches: Mutex<BTreeMap<String, String>>,
+    /// They outlive an eviction, and end with the process.
+    marks: Mutex<BTreeMap<String, Arc<Marks>>>,
+}
+
+fn text(error: impl std::error::Error) -> String {
+    chain(&error)
+}
+
+/// Runs git, and kills it when the job is cancelled.
+fn run(git: &Git, arguments: &[&str], is_cancelled: &AtomicBool) -> Result<String, String> {
+    let cancelled = async {
+        while !is_cancelled.load(Ordering::Relaxed) {
+            world::sleep(POLL_INTERVAL).await;
+        }
+    };
+    tokio::runtime::Handle::current().block_on(async {
+        tokio::select! {
+            biased;
+            () = cancelled => Err(text(graph::Error::Cancelled)),
+            ended = git.run_limited(arguments, GIT_OUTPUT_BYTES_MAX, GIT_TIME_MAX) => {
+                Ok(String::from_utf8_lossy(&ended.map_err(text)?.0).into_owned())
+            }
+        }
+    })
+}
+
+/// The default branch and its commit, from the output of `git ls-remote --symref`.
+fn default_branch(listed: &str) -> Option<(&str, ObjectId)> {
+    let mut heads = listed.lines().filter_map(|it| it.strip_suffix("\tHEAD"));
+    let branch = heads.clone().find_map(|it| it.strip_prefix("ref: "));
+    let of_head = heads
+        .find_map(ObjectId::parse)
+        .map(|it| (branch.unwrap_or("HEAD"), it));
+    let mut others = listed
+        .lines()
+        .filter_map(|it| it.strip_suffix(MAIN)?.strip_suffix('\t'));
+    of_head.or_else(|| Some((MAIN, others.find_map(ObjectId::parse)?)))
+}
+
+fn fetch(
+    clone: &Path,
+    url: &str,
+    branch: &str,
+    head: ObjectId,
+    is_cancelled: &AtomicBool,
+) -> Result<(), String> {
+    let run = |git: &Git, arguments: &[&str]| run(git, arguments, is_cancelled);
+    // A killed git leaves these. No other git writes here while this job runs.
+    for lock in ["config", "HEAD", "packed-refs", FETCHED] {
+        drop(std::fs::remove_file(file::beside(
+            &clone.join(lock),
+            ".lock",
+        )));
+    }
+    let (git, format) = (
+        Git::of_directory(clone),
+        if head.to_string().len() == 64 {
+            "sha256"
+        } else {
+            "sha1"
+        },
+    );
+    run(
+        &git,
+        &[
+            "init",
+            "--quiet",
+            "--bare",
+            "--template=",
+            "--object-format",
+            format,
+        ],
+    )?;
+    let refspec = format!("+{branch}:{FETCHED}");
+    let options = [
+        "fetch",
+        "--quiet",
+        "--no-tags",
+        "--no-recurse-submodules",
+        "--no-write-fetch-head",
+    ];
+    run(
+        &git.for_remote(),
+        &[&options[..], &["--end-of-options", url, &refspec]].concat(),
+    )?;
+    // A clone that is not packed is only slower.
+    drop(run(
+        &git,
+        &[
+            "-c",
+            "gc.auto=6700",
+            "-c",
+            "gc.autoDetach=false",
+            "gc",
+            "--auto",
+            "--quiet",
+        ],
+    ));
+    Ok(())
+}
+
+impl Disk {
+    pub(super) fn open(data: &Path, parsers: Parsers) -> Result<Disk, Failure> {
+        let unstarted = |error| {
+            Failure::new(
+                ExitCode::Error,
+                format!("cannot start the parsers: {error}"),
+            )
+        };
+        for protection in parsers.missing_protections().map_err(unstarted)? {
+            tracing::warn!(%protection, "the parsers run without this protection");
+        }
+        Ok(Disk {
+            data: std::path::absolute(data).map_err(file::FileError::io("find", data))?,
+            parsers,
+            stores: Stores::open(data)?,
+            position: AtomicU64::new(0),
+            branches: Mutex::default(),
+            marks: Mutex::default(),
+        })
+    }
+
+    fn clone_of(&self, name: &str) -> PathBuf {
+        self.data.join("clones").join(key_of(name))
+    }
+
+    fn checkpoints(&self, name: &str) -> Checkpoints {
+        Checkpoints::new(&self.data.join("checkpoints").join(key_of(name)))
+    }
+
+    pub(super) fn branch(&self, name: &str) -> Option<String> {
+        self.branches
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(name)
+            .cloned()
+    }
+
+    /// Returns the answer, and a revision of the records that it includes.
+    pub(super) fn answer(
+        &self,
+        published: &Published<Disk>,
+        question: &Question,
+    ) -> Result<(Answer, u64), Failure> {
+        let name = &question.repository;
+        let (store, shared) = (self.stores.get(&key_of(name))?, self.stores.get(SHARED)?);
+        let revision = store.revision()?;
+        if revision < question.min_revision {
+            let text = format!(
+                "the records of {name} have revision {revision}, and not yet {}",
+                question.min_revision
+            );
+            return Err(Failure::new(ExitCode::Unavailable, text)
+                .hint("if a write has returned that revision, the service needs its backup"));
+        }
+        let marks = Arc::clone(
+            self.marks
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .entry(name.clone())
+                .or_default(),
+        );
+        let Ingested {
+            repository,
+            snapshot,
+            ..
+        } = &*published.snapshot;
+        let brain = Brain {
+            view: View {
+                repository,
+                snapshot,
+                generation: published.generation,
+                extractor: &self.parsers,
+            },
+            name,
+            paths: &published.source.paths,
+            store: &store,
+            shared: &shared,
+            marks: &marks,
+            organism: &question.organism,
+        };
+        let answer = brain.answer(&question.request, &question.caller, world::now_unix_ms())?;
+        let revision = answer.revision.unwrap_or(revision);
+        Ok((answer, revision))
+    }
+}
+
+impl Backend for Disk {
+    type Source = Source;
+    type Snapshot = Ingested;
+
+    fn fits(ingested: &Ingested, source: &Source) -> bool {
+        ingested.snapshot.patterns() == source.paths.patterns()
+    }
+
+    fn load(&self, name: &str) -> Result<Option<(Ingested, u64)>, String> {
+        let Some(checkpoint) = self.checkpoints(name).latest().map_err(text)? else {
+            return Ok(None);
+        };
+        let open = || {
+            let (repository, snapshot) = (
+                Repository::open(&self.clone_of(name))?,
+                Snapshot::open(&checkpoint.snapshot)?,
+            );
+            repository.resolve(&snapshot.commit().to_string())?;
+            Ok::<_, graph::Error>((
+                Ingested {
+                    repository,
+                    snapshot,
+                    position: checkpoint.position,
+                },
+                checkpoint.generation,
+            ))
+        };
+        // Another version has written it, or the clone is gone.
+        Ok(open()
+            .inspect_err(
+                |error| tracing::warn!(repository = name, %error, "the snapshot is built again"),
+            )
+            .ok())
+    }
+
+    fn ingest(
+        &self,
+        name: &str,
+        source: &Source,
+        previous: Option<&Ingested>,
+        is_cancelled: &AtomicBool,
+    ) -> Result<Option<Ingested>, String> {
+        let url = source
+            .url
+            .as_deref()
+            .ok_or("the repository has no address: add it to [repositories]")?;
+        let (clone, position) = (self.clone_of(name), self.position.load(Ordering::Relaxed));
+        file::create_private_folder(&clone).map_err(text)?;
+        let listed = run(
+            &Git::of_directory(&clone).for_remote(),
+            &[
+                "ls-remote",
+                "--symref",
+                "--end-of-options",
+                url,
+                "HEAD",
+                MAIN,
+            ],
+            is_cancelled,
+        )?;
+        let (branch, head) =
+            default_branch(&listed).ok_or("the repository's default branch has no commit")?;
+        self.branches
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(name.to_owned(), branch.to_owned());
+        if previous.is_some_and(|it| {
+            it.snapshot.commit() == head
+                && Disk::fits(it, source)
+                && it.snapshot.has_providers_of(&self.parsers)
+        }) {
+            return Ok(None);
+        }
+        fetch(&clone, url, branch, head, is_cancelled)?;
+        let repository = Repository::open(&clone).map_err(text)?;
+        let plan = Plan {
+            commit: repository.resolve(FETCHED).map_err(text)?,
+            paths: &source.paths,
+            previous: previous.map(|it| &it.snapshot),
+            extractor: &self.parsers,
+            progress: &|_| match is_cancelled.load(Ordering::Relaxed) {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            },
+        };
+        let built = match graph::ingest(&repository, &plan) {
+            Err(graph::Error::Corrupt) => graph::ingest(
+                &repository,
+                &Plan {
+                    previous: None,
+                    ..plan
+                },
+            ),
+            other => other,
+        };
+        Ok(Some(Ingested {
+            snapshot: built.map_err(text)?.0,
+            repository,
+            position,
+        }))
+    }
+
+    fn checkpoint(&self, name: &str, ingested: &Ingested, generation: u64) -> Result<(), String> {
+        let bytes = ingested.snapshot.bytes().map_err(text)?;
+        self.checkpoints(name)
+            .write(&bytes, generation, ingested.position)
+            .map_err(text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_branch_is_that_of_head_or_else_main() {
+        let (own, other) = ("a".repeat(40), "b".repeat(40));
+        let listed = format!(
+            "{other}\trefs/remotes/origin/HEAD\nref: refs/heads/trunk\tHEAD\n{own}\tHEAD\n"
+        );
+        assert_eq!(
+            default_branch(&listed),
+            ObjectId::parse(own).map(|it| ("refs/heads/trunk", it))
+        );
+        assert_eq!(
+            default_branch(&format!("{other}\t{MAIN}\n")),
+            ObjectId::parse(other).map(|it| (MAIN, it))
+        );
+        assert_eq!(default_branch(""), None);
+    }
+}

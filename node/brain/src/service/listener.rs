@@ -1,0 +1,241 @@
+//! Answers agents and persons, each only about the repositories in its scope.
+
+use std::sync::Arc;
+
+use redlatch_brain_memory::{Caller, is_write};
+use redlatch_brain_model::{Answer, Limit, LimitKind};
+use redlatch_link::PeerIdentity;
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::transport::{Routes, caller};
+use redlatch_proto::v1::brain_server::{Brain, BrainServer};
+use redlatch_proto::v1::{AskRequest, AskResponse, BrainFailure};
+use redlatch_service::diagnostics::{CounterName, Registry};
+use tonic::{Request, Response, Status};
+
+use super::backend::{Disk, Question};
+use super::runtime::Runtime;
+use super::schedule::{self, Access, RETRY_PAUSE_MS, Refusal};
+use super::watch::Asker;
+
+/// The largest request. JSON can make a patch of 1 MiB six times as long.
+pub(super) const REQUEST_BYTES_MAX: usize = 7 << 20;
+/// When a caller may try a full queue again, in milliseconds.
+const QUEUE_RETRY_MS: u64 = 100;
+
+const CALLS: CounterName = CounterName::new("redlatch_brain_calls_total");
+
+#[derive(Clone)]
+pub(super) struct Listener {
+    pub(super) runtime: Arc<Runtime<Disk>>,
+    pub(super) asker: Asker,
+    pub(super) metrics: Registry,
+}
+
+/// A failure, and when a retry can help. 0 means never.
+struct Unanswered(Failure, u64);
+
+impl From<Failure> for Unanswered {
+    fn from(failure: Failure) -> Unanswered {
+        Unanswered(failure, 0)
+    }
+}
+
+fn unanswered(refusal: Refusal, name: &str) -> Unanswered {
+    let unavailable = |text: String, hint, ms| {
+        Unanswered(Failure::new(ExitCode::Unavailable, text).hint(hint), ms)
+    };
+    match refusal {
+        Refusal::NotServed => {
+            Failure::new(ExitCode::Refused, format!("{name} has no served paths")).into()
+        }
+        Refusal::QueueFull => unavailable(
+            format!("too many writes wait for {name}"),
+            "try again",
+            QUEUE_RETRY_MS,
+        ),
+        Refusal::Building => unavailable(
+            format!("the brain is still reading {name}"),
+            "try again, or ask your clone with --local",
+            QUEUE_RETRY_MS,
+        ),
+        Refusal::Failing => unavailable(
+            format!("the brain cannot read {name}"),
+            "the service's log says why; ask your clone with --local",
+            RETRY_PAUSE_MS,
+        ),
+    }
+}
+
+/// The repository of a request, among those that the caller may read. The refusal does not tell whether another exists.
+fn choose<'a>(permitted: &[&'a str], named: &str, subject: &str) -> Result<&'a str, Failure> {
+    let refused = |what: &str| {
+        Failure::new(ExitCode::Refused, format!("the brain serves {what} to {subject}"))
+            .hint("a repository needs served paths, and must be in the scope of the brain and of the caller")
+    };
+    match (permitted, named) {
+        ([], _) => Err(refused("no repository")),
+        ([only], "") => Ok(only),
+        (several, "") => Err(Failure::new(
+            ExitCode::Usage,
+            format!("the repository is ambiguous: {}", several.join(", ")),
+        )
+        .hint("name one with --repository")),
+        _ => permitted
+            .iter()
+            .copied()
+            .find(|it| *it == named)
+            .ok_or_else(|| refused(&format!("only {}", permitted.join(", ")))),
+    }
+}
+
+/// What the service knows about an answer's age and persistence.
+fn limits(commit: &str, landed: Option<&str>, status: &schedule::Status) -> Vec<Limit> {
+    let lag = match landed {
+        Some(landed) if landed != commit => Some(format!(
+            "the journal has {landed} on the branch, and this answer is of {commit}"
+        )),
+        None if status.is_failing => {
+            Some("the last fetch or ingest has failed, so the branch may have moved".to_owned())
+        }
+        _ => None,
+    };
+    let degraded = status
+        .is_degraded
+        .then(|| "the last checkpoint has failed, so the snapshot is only in memory".to_owned());
+    let limits = [
+        (LimitKind::Lag, lag),
+        (LimitKind::DegradedPersistence, degraded),
+    ];
+    limits
+        .into_iter()
+        .filter_map(|(kind, text)| Some(Limit { kind, text: text? }))
+        .collect()
+}
+
+impl Listener {
+    pub(super) fn routes(self) -> Routes {
+        Routes::new()
+            .service(BrainServer::new(self).max_decoding_message_size(REQUEST_BYTES_MAX + 1_024))
+    }
+
+    async fn answer(
+        &self,
+        peer: &PeerIdentity,
+        asked: AskRequest,
+    ) -> Result<(Answer, u64), Unanswered> {
+        let current = self.asker.current().await.ok_or_else(|| {
+            let text =
+                "no majority of the nodes confirms the served paths, so the brain shows nothing";
+            Failure::new(ExitCode::Unavailable, text)
+                .hint("redlatch status names the nodes that are down; ask your clone with --local")
+        })?;
+        let served = current.facts.repositories.keys().map(String::as_str);
+        let permitted = Vec::from_iter(served.filter(|it| current.facts.may_ask(peer, it)));
+        let name = choose(&permitted, &asked.repository, &peer.name)?;
+        let request = serde_json::from_slice(&asked.request).map_err(|error| {
+            Failure::new(ExitCode::Usage, format!("the request is invalid: {error}"))
+        })?;
+        let access = if is_write(&request) {
+            Access::Write
+        } else {
+            Access::Read
+        };
+        let question = Question {
+            repository: name.to_owned(),
+            request,
+            caller: Caller {
+                subject: peer.name.to_string(),
+                mission: None,
+                is_remote: true,
+            },
+            organism: current.facts.for_brain(name),
+            min_revision: asked.min_revision,
+        };
+        let landed = current.landed.get(name).cloned();
+        let answered = self.runtime.call(name, access, move |disk, published| {
+            let (mut answer, revision) = disk.answer(published, &question)?;
+            let commit = published.snapshot.snapshot.commit().to_string();
+            answer
+                .limits
+                .extend(limits(&commit, landed.as_deref(), &published.status));
+            Ok::<_, Failure>((answer, revision))
+        });
+        Ok(answered.await.map_err(|it| unanswered(it, name))??)
+    }
+}
+
+#[tonic::async_trait]
+impl Brain for Listener {
+    async fn ask(&self, request: Request<AskRequest>) -> Result<Response<AskResponse>, Status> {
+        let peer = caller(&request)?;
+        let answered = self.answer(&peer, request.into_inner()).await;
+        let result = match answered.as_ref().map_err(|it| it.0.code) {
+            Ok(_) => "answered",
+            Err(ExitCode::Usage | ExitCode::Refused) => "refused",
+            Err(ExitCode::Unavailable) => "unavailable",
+            Err(_) => "failed",
+        };
+        self.metrics
+            .counter(
+                CALLS,
+                "Requests of agents and persons.",
+                &[("result", result)],
+            )
+            .increment();
+        Ok(Response::new(match answered {
+            Ok((answer, revision)) => AskResponse {
+                answer: serde_json::json!(answer).to_string().into_bytes(),
+                revision,
+                failure: None,
+            },
+            Err(Unanswered(Failure { code, text, hint }, retry_after_ms)) => AskResponse {
+                failure: Some(BrainFailure {
+                    exit_code: code as u32,
+                    cause: text,
+                    hint: hint.unwrap_or_default(),
+                    retry_after_ms,
+                }),
+                ..AskResponse::default()
+            },
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_an_ambiguous_repository_and_one_outside_the_scope() {
+        let choose = |permitted, named| choose(permitted, named, "agent").map_err(|it| it.code);
+        assert_eq!(choose(&["a"], ""), Ok("a"));
+        assert_eq!(choose(&["a", "b"], "b"), Ok("b"));
+        assert_eq!(choose(&["a", "b"], ""), Err(ExitCode::Usage));
+        assert_eq!(choose(&["a"], "b"), Err(ExitCode::Refused));
+        assert_eq!(choose(&[], ""), Err(ExitCode::Refused));
+    }
+
+    #[test]
+    fn an_answer_names_its_lag_and_a_failed_checkpoint() {
+        let kinds = |landed, status: &schedule::Status| {
+            Vec::from_iter(limits("old", landed, status).into_iter().map(|it| it.kind))
+        };
+        let mut status = schedule::Status::default();
+        assert_eq!(kinds(Some("old"), &status), []);
+        assert_eq!(kinds(Some("new"), &status), [LimitKind::Lag]);
+        (status.is_failing, status.is_degraded) = (true, true);
+        assert_eq!(
+            kinds(None, &status),
+            [LimitKind::Lag, LimitKind::DegradedPersistence]
+        );
+    }
+
+    #[test]
+    fn a_full_queue_names_a_retry_time() {
+        let Unanswered(failure, retry_after_ms) = unanswered(Refusal::QueueFull, "a");
+        assert_eq!(
+            (failure.code, retry_after_ms),
+            (ExitCode::Unavailable, QUEUE_RETRY_MS)
+        );
+    }
+}

@@ -1,0 +1,359 @@
+//! Decides which job runs, which result counts, who may queue, and which brain leaves memory. It is pure.
+//!
+//! ```text
+//!   evicted ─ load ─▶ clean ─ ingest ─▶ unsaved ─ checkpoint ─▶ clean ─ least recently used ─▶ evicted
+//!                                          └─ failed: degraded_persistence, serves on, retries
+//! ```
+//!
+//! A brain runs one job at a time. A late job keeps its worker until it ends, so the number of threads stays bounded.
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::planted::Bug;
+
+/// Pause after a failed job, in milliseconds.
+pub const RETRY_PAUSE_MS: u64 = 5_000;
+
+/// The bounds of the service.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// Jobs at the same time.
+    pub workers: usize,
+    /// Writes in one brain, including the running one.
+    pub queue: usize,
+    /// Brains in memory. Brains that cannot be evicted may exceed it.
+    pub loaded_max: usize,
+    /// The time of one job, in milliseconds.
+    pub job_ms: u64,
+}
+
+/// What a job does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Reads the latest checkpoint.
+    Load,
+    /// Fetches the branch, and builds its snapshot.
+    Ingest,
+    /// Writes the published snapshot to the disk.
+    Checkpoint,
+}
+
+impl Kind {
+    /// The word in logs and metrics.
+    pub fn word(self) -> &'static str {
+        match self {
+            Kind::Load => "load",
+            Kind::Ingest => "ingest",
+            Kind::Checkpoint => "checkpoint",
+        }
+    }
+}
+
+/// One piece of work for a worker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Job {
+    /// Unique in this process.
+    pub id: u64,
+    /// The repository.
+    pub brain: String,
+    /// What it does.
+    pub kind: Kind,
+    /// When it becomes late.
+    pub deadline_ms: u64,
+    /// The revision of the brain's source that an ingest needs at its end.
+    pub expected_revision: u64,
+}
+
+/// How a job has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The generation of the checkpoint, if there is one.
+    Loaded(Option<u64>),
+    /// There is a new snapshot.
+    Ingested,
+    /// The published snapshot is current.
+    Unchanged,
+    /// The checkpoint is durable.
+    Saved,
+    /// The job has no result.
+    Failed,
+}
+
+/// What becomes of a job's result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Its snapshot answers from now on, with this generation.
+    Publish(u64),
+    /// It counts, and has no snapshot.
+    Done,
+    /// The source has changed meanwhile.
+    Stale,
+    /// The deadline has passed.
+    Late,
+    /// The job is repeated after a pause.
+    Failed,
+}
+
+impl Verdict {
+    /// The word in logs and metrics.
+    pub fn word(self) -> &'static str {
+        match self {
+            Verdict::Publish(_) | Verdict::Done => "done",
+            Verdict::Stale => "stale",
+            Verdict::Late => "late",
+            Verdict::Failed => "failed",
+        }
+    }
+}
+
+/// What the runtime must do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Run the job, and report its end with [`Schedule::finish`].
+    Start(Job),
+    /// Ask the job of this brain to end.
+    Cancel(String),
+    /// Drop the snapshot of this brain.
+    Evict(String),
+}
+
+/// Whether a call needs the brain's writer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// It reads a snapshot.
+    Read,
+    /// It waits in the queue.
+    Write,
+}
+
+/// Why a call has not run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The repository has no served paths.
+    NotServed,
+    /// Too many writes wait.
+    QueueFull,
+    /// The snapshot of the served paths is not built yet.
+    Building,
+    /// There is no such snapshot, and the last attempt to build it has failed.
+    Failing,
+}
+
+/// The state of one brain.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// Whether the repository has served paths.
+    pub is_served: bool,
+    /// Whether the checkpoint has been read since the last eviction.
+    pub is_loaded: bool,
+    /// The generation in memory.
+    pub published: Option<u64>,
+    /// The generation of the last acknowledged checkpoint.
+    pub saved: Option<u64>,
+    /// Whether the last checkpoint has failed.
+    pub is_degraded: bool,
+    /// Whether the last load or ingest has failed.
+    pub is_failing: bool,
+    /// The running job.
+    pub job: Option<Job>,
+    /// Whether that job runs after its deadline.
+    pub is_late: bool,
+    /// Waiting and running writes.
+    pub writes: usize,
+    calls: usize,
+    /// Rises when the address or the served paths change.
+    revision: u64,
+    highest_generation: u64,
+    is_due: bool,
+    is_cancelled: bool,
+    ingest_at_ms: u64,
+    checkpoint_at_ms: u64,
+    /// Values of the schedule's counter.
+    last_call: u64,
+    last_job: u64,
+}
+
+impl Status {
+    fn next_job(&self, now_ms: u64) -> Option<Kind> {
+        let may_build = self.is_served && self.ingest_at_ms <= now_ms;
+        if self.job.is_some() {
+            None
+        } else if !self.is_loaded {
+            (may_build && (self.is_due || self.calls > 0)).then_some(Kind::Load)
+        } else if self.published != self.saved && self.checkpoint_at_ms <= now_ms {
+            Some(Kind::Checkpoint)
+        } else {
+            (may_build && self.is_due).then_some(Kind::Ingest)
+        }
+    }
+
+    fn may_be_evicted(&self) -> bool {
+        let is_saved = self.published == self.saved || Bug::EvictsUnsaved.planted();
+        let has_work = self.is_served && self.is_due && !self.is_failing;
+        is_saved && !has_work && self.job.is_none() && self.calls == 0
+    }
+
+    fn judge(&mut self, job: &Job, outcome: Outcome, now_ms: u64) -> Verdict {
+        match (job.kind, outcome) {
+            (Kind::Ingest, _) if job.expected_revision != self.revision => Verdict::Stale,
+            (Kind::Ingest, _) if now_ms >= job.deadline_ms => Verdict::Late,
+            (Kind::Ingest, Outcome::Unchanged) => Verdict::Done,
+            (Kind::Ingest, Outcome::Ingested) => {
+                self.highest_generation += 1;
+                self.published = Some(self.highest_generation);
+                Verdict::Publish(self.highest_generation)
+            }
+            (Kind::Load, Outcome::Loaded(generation)) => {
+                (self.is_loaded, self.is_due) = (true, true);
+                (self.published, self.saved) = (generation, generation);
+                self.highest_generation = self.highest_generation.max(generation.unwrap_or(0));
+                generation.map_or(Verdict::Done, Verdict::Publish)
+            }
+            (Kind::Checkpoint, Outcome::Saved) => {
+                self.saved = self.published;
+                Verdict::Done
+            }
+            _ => Verdict::Failed,
+        }
+    }
+}
+
+/// The state of all brains.
+#[derive(Clone, Debug)]
+pub struct Schedule {
+    limits: Limits,
+    brains: BTreeMap<String, Status>,
+    /// Numbers calls and jobs.
+    counter: u64,
+}
+
+impl Schedule {
+    /// A schedule without brains.
+    pub fn new(limits: Limits) -> Schedule {
+        Schedule {
+            limits,
+            brains: BTreeMap::new(),
+            counter: 0,
+        }
+    }
+
+    /// The brains, by repository.
+    pub fn brains(&self) -> &BTreeMap<String, Status> {
+        &self.brains
+    }
+
+    /// The address or the served paths of a repository have changed. A running ingest becomes stale.
+    pub fn change_source(&mut self, name: &str, is_served: bool) {
+        let brain = self.brains.entry(name.to_owned()).or_default();
+        brain.revision += 1;
+        (brain.is_served, brain.is_due) = (is_served, true);
+        (brain.is_failing, brain.ingest_at_ms) = (false, 0);
+    }
+
+    /// The branch may have moved. A running ingest still counts, so frequent landings cannot starve the brain.
+    pub fn refresh(&mut self, name: &str) {
+        if let Some(brain) = self.brains.get_mut(name) {
+            brain.is_due = true;
+        }
+    }
+
+    /// Admits a call. The brain stays in memory until [`Schedule::leave`].
+    ///
+    /// # Errors
+    /// [`Refusal::NotServed`], [`Refusal::QueueFull`].
+    pub fn enter(&mut self, name: &str, access: Access) -> Result<(), Refusal> {
+        let brain = self.brains.get_mut(name).filter(|it| it.is_served);
+        let brain = brain.ok_or(Refusal::NotServed)?;
+        if access == Access::Write && brain.writes >= self.limits.queue {
+            return Err(Refusal::QueueFull);
+        }
+        self.counter += 1;
+        brain.last_call = self.counter;
+        brain.calls += 1;
+        brain.writes += usize::from(access == Access::Write);
+        Ok(())
+    }
+
+    /// An admitted call has ended.
+    pub fn leave(&mut self, name: &str, access: Access) {
+        if let Some(brain) = self.brains.get_mut(name) {
+            brain.calls -= 1;
+            brain.writes -= usize::from(access == Access::Write);
+        }
+    }
+
+    /// A job has ended.
+    pub fn finish(&mut self, job: &Job, outcome: Outcome, now_ms: u64) -> Verdict {
+        let brain = self.brains.get_mut(&job.brain);
+        let Some(brain) = brain.filter(|it| it.job.as_ref() == Some(job)) else {
+            return Verdict::Stale;
+        };
+        (brain.job, brain.is_late, brain.is_cancelled) = (None, false, false);
+        let verdict = brain.judge(job, outcome, now_ms);
+        let has_failed = matches!(verdict, Verdict::Failed | Verdict::Late);
+        let again_ms = if has_failed {
+            now_ms + RETRY_PAUSE_MS
+        } else {
+            0
+        };
+        if job.kind == Kind::Checkpoint {
+            (brain.is_degraded, brain.checkpoint_at_ms) = (has_failed, again_ms);
+        } else {
+            (brain.is_failing, brain.ingest_at_ms) = (has_failed, again_ms);
+            brain.is_due |= has_failed;
+        }
+        verdict
+    }
+
+    /// Returns what is due at this time.
+    pub fn advance(&mut self, now_ms: u64) -> Vec<Action> {
+        let mut actions = Vec::new();
+        for (name, brain) in &mut self.brains {
+            let Some(job) = &brain.job else { continue };
+            brain.is_late = now_ms >= job.deadline_ms;
+            let is_useless = brain.is_late || job.expected_revision != brain.revision;
+            if is_useless && !std::mem::replace(&mut brain.is_cancelled, true) {
+                actions.push(Action::Cancel(name.clone()));
+            }
+        }
+        self.evict(&mut actions);
+        let running = self.brains.values().filter(|it| it.job.is_some()).count();
+        let started = (running..self.limits.workers).map_while(|_| self.start(now_ms));
+        actions.extend(started.map(Action::Start));
+        actions
+    }
+
+    fn evict(&mut self, actions: &mut Vec<Action>) {
+        let mut loaded = Vec::from_iter(self.brains.iter_mut().filter(|it| it.1.is_loaded));
+        loaded.sort_by_key(|(_, it)| Reverse((it.is_served, it.last_call)));
+        for (rank, (name, brain)) in loaded.into_iter().enumerate() {
+            if (rank >= self.limits.loaded_max || !brain.is_served) && brain.may_be_evicted() {
+                (brain.is_loaded, brain.is_due, brain.is_failing) = (false, false, false);
+                brain.published = None;
+                actions.push(Action::Evict(name.clone()));
+            }
+        }
+    }
+
+    /// Starts the job of the brain whose last job began longest ago.
+    fn start(&mut self, now_ms: u64) -> Option<Job> {
+        let waiting = self.brains.iter_mut();
+        let waiting = waiting.filter_map(|(name, it)| Some((it.next_job(now_ms)?, name, it)));
+        let (kind, name, brain) = waiting.min_by_key(|it| it.2.last_job)?;
+        self.counter += 1;
+        brain.last_job = self.counter;
+        brain.is_due &= kind != Kind::Ingest;
+        brain.job = Some(Job {
+            id: self.counter,
+            brain: name.clone(),
+            kind,
+            deadline_ms: now_ms.saturating_add(self.limits.job_ms),
+            expected_revision: brain.revision,
+        });
+        brain.job.clone()
+    }
+}

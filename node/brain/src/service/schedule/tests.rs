@@ -1,0 +1,216 @@
+//! Examples and seeded histories of the schedule.
+
+use redlatch_types::Digest;
+
+use super::*;
+
+const LIMITS: Limits = Limits {
+    workers: 1,
+    queue: 2,
+    loaded_max: 1,
+    job_ms: 100,
+};
+const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+
+fn only_job(schedule: &mut Schedule, now_ms: u64) -> Job {
+    match &schedule.advance(now_ms)[..] {
+        [Action::Start(job)] => job.clone(),
+        other => panic!("expected one job: {other:?}"),
+    }
+}
+
+fn run(schedule: &mut Schedule, outcome: Outcome, now_ms: u64) -> Verdict {
+    let job = only_job(schedule, now_ms);
+    schedule.finish(&job, outcome, now_ms)
+}
+
+fn loaded() -> Schedule {
+    let mut schedule = Schedule::new(LIMITS);
+    schedule.change_source("a", true);
+    run(&mut schedule, Outcome::Loaded(Some(6)), 0);
+    schedule
+}
+
+#[test]
+fn a_full_queue_refuses_writes_and_admits_reads() {
+    let mut schedule = loaded();
+    let entered = [Access::Write; 3].map(|it| schedule.enter("a", it));
+    assert_eq!(entered, [Ok(()), Ok(()), Err(Refusal::QueueFull)]);
+    assert_eq!(schedule.enter("a", Access::Read), Ok(()));
+    schedule.leave("a", Access::Write);
+    assert_eq!(schedule.enter("a", Access::Write), Ok(()));
+    assert_eq!(schedule.enter("b", Access::Read), Err(Refusal::NotServed));
+}
+
+#[test]
+fn an_ingest_of_earlier_paths_is_cancelled_and_dropped() {
+    let mut schedule = loaded();
+    let job = only_job(&mut schedule, 0);
+    schedule.change_source("a", true);
+    assert_eq!(schedule.advance(1), [Action::Cancel("a".into())]);
+    assert_eq!(schedule.finish(&job, Outcome::Ingested, 2), Verdict::Stale);
+    assert_eq!(
+        run(&mut schedule, Outcome::Ingested, 3),
+        Verdict::Publish(7)
+    );
+}
+
+#[test]
+fn a_late_job_is_cancelled_once_and_keeps_its_worker() {
+    let mut schedule = loaded();
+    let job = only_job(&mut schedule, 0);
+    schedule.change_source("b", true);
+    assert_eq!(schedule.advance(100), [Action::Cancel("a".into())]);
+    assert_eq!(schedule.advance(200), []);
+    assert!(schedule.brains["a"].is_late);
+    assert_eq!(schedule.finish(&job, Outcome::Ingested, 200), Verdict::Late);
+    assert_eq!(only_job(&mut schedule, 200).brain, "b");
+}
+
+#[test]
+fn m1_i5_a_brain_is_evicted_only_after_its_checkpoint_is_acknowledged() {
+    let mut schedule = loaded();
+    run(&mut schedule, Outcome::Ingested, 0);
+    schedule.change_source("a", false);
+    assert_eq!(run(&mut schedule, Outcome::Failed, 0), Verdict::Failed);
+    assert!(schedule.brains["a"].is_degraded);
+    assert_eq!(schedule.advance(RETRY_PAUSE_MS - 1), []);
+    run(&mut schedule, Outcome::Saved, RETRY_PAUSE_MS);
+    assert!(!schedule.brains["a"].is_degraded);
+    assert_eq!(
+        schedule.advance(RETRY_PAUSE_MS),
+        [Action::Evict("a".into())]
+    );
+}
+
+/// What a runtime would hold after the schedule's actions.
+#[derive(Default)]
+struct Model {
+    now_ms: u64,
+    jobs: Vec<(Job, bool)>,
+    calls: Vec<(&'static str, Access)>,
+    memory: BTreeMap<String, u64>,
+    disk: BTreeMap<String, u64>,
+    /// For each waiting brain, how many jobs of others have started.
+    passed_over: BTreeMap<String, usize>,
+}
+
+impl Model {
+    fn advance(&mut self, schedule: &mut Schedule) -> Result<(), String> {
+        for action in schedule.advance(self.now_ms) {
+            match action {
+                Action::Evict(name) => {
+                    assert!(self.calls.iter().all(|it| it.0 != name));
+                    if self.memory.remove(&name) != self.disk.get(&name).copied() {
+                        return Err(format!("{name} is evicted without its checkpoint"));
+                    }
+                }
+                Action::Start(job) => {
+                    assert!(self.jobs.iter().all(|it| it.0.brain != job.brain));
+                    self.passed_over.values_mut().for_each(|it| *it += 1);
+                    self.jobs.push((job, false));
+                }
+                Action::Cancel(_) => {}
+            }
+        }
+        assert!(self.jobs.len() <= schedule.limits.workers);
+        for (name, brain) in schedule.brains() {
+            assert!(brain.writes <= LIMITS.queue);
+            if brain.next_job(self.now_ms).is_some() {
+                assert_eq!(self.jobs.len(), schedule.limits.workers, "a worker idles");
+                assert!(*self.passed_over.entry(name.clone()).or_default() < NAMES.len());
+            } else {
+                self.passed_over.remove(name);
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, schedule: &mut Schedule, at: usize, fails: bool) {
+        let (job, is_stale) = self.jobs.remove(at);
+        let name = &job.brain;
+        let outcome = match job.kind {
+            _ if fails => Outcome::Failed,
+            Kind::Load => Outcome::Loaded(self.disk.get(name).copied()),
+            Kind::Ingest => Outcome::Ingested,
+            Kind::Checkpoint => {
+                self.disk.insert(name.clone(), self.memory[name]);
+                Outcome::Saved
+            }
+        };
+        if let Verdict::Publish(generation) = schedule.finish(&job, outcome, self.now_ms) {
+            assert!(job.kind == Kind::Load || !is_stale && self.now_ms < job.deadline_ms);
+            assert!(self.memory.insert(name.clone(), generation) < Some(generation));
+        }
+    }
+}
+
+fn history(seed: usize) -> Result<(), String> {
+    let mut schedule = Schedule::new(Limits {
+        workers: 1 + seed % 2,
+        ..LIMITS
+    });
+    let mut model = Model::default();
+    for step in 0..400 {
+        let drawn = Digest::of(format!("{seed} {step}").as_bytes())
+            .0
+            .map(usize::from);
+        let name = NAMES[drawn[1] % NAMES.len()];
+        let access = [Access::Read, Access::Write][drawn[2] % 2];
+        match drawn[0] % 12 {
+            0 => {
+                schedule.change_source(name, drawn[2] > 50);
+                model
+                    .jobs
+                    .iter_mut()
+                    .for_each(|it| it.1 |= it.0.brain == name);
+            }
+            1 => schedule.refresh(name),
+            2 => model
+                .calls
+                .extend(schedule.enter(name, access).ok().map(|()| (name, access))),
+            3 | 4 => model
+                .calls
+                .pop()
+                .into_iter()
+                .for_each(|it| schedule.leave(it.0, it.1)),
+            5 => model.now_ms += [10, 60, RETRY_PAUSE_MS][drawn[2] % 3],
+            _ if model.jobs.is_empty() => {}
+            _ => model.finish(&mut schedule, drawn[2] % model.jobs.len(), drawn[3] < 60),
+        }
+        model.advance(&mut schedule)?;
+    }
+    // Without new work and faults, everything is saved and the memory is within its limit.
+    model
+        .calls
+        .drain(..)
+        .for_each(|it| schedule.leave(it.0, it.1));
+    for _ in 0..100 {
+        match model.jobs.is_empty() {
+            true => model.now_ms += RETRY_PAUSE_MS,
+            false => model.finish(&mut schedule, 0, false),
+        }
+        model.advance(&mut schedule)?;
+    }
+    assert!(
+        model.jobs.is_empty() && model.memory.len() <= LIMITS.loaded_max,
+        "seed {seed}"
+    );
+    assert!(
+        model
+            .memory
+            .iter()
+            .all(|it| model.disk.get(it.0) == Some(it.1)),
+        "seed {seed}"
+    );
+    Ok(())
+}
+
+#[test]
+fn m1_i5_seeded_histories_are_bounded_and_fair_and_evict_nothing_unsaved() {
+    for seed in 0..200 {
+        assert_eq!(history(seed), Ok(()), "seed {seed}");
+    }
+    let _planted = Bug::EvictsUnsaved.plant();
+    assert!((0..200).any(|seed| history(seed).is_err()));
+}

@@ -1,0 +1,179 @@
+//! The service's stores of authored records, their backup and their import.
+//!
+//! ```text
+//!   DATA/records/KEY/ ─ copy ─▶ BACKUP/KEY/DIGEST          DATA/import/KEY/FILE ─ migration ─▶ DATA/records/KEY/
+//! ```
+//!
+//! A key is the folder name of a repository, or [`SHARED`].
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use redlatch_brain_memory::migration::StoreFolder;
+use redlatch_brain_memory::{BACKUP_BYTES_MAX, Store};
+use redlatch_link::exit::Failure;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_types::Digest;
+
+/// The key of the notes that all brains share. No repository has such a name.
+pub(super) const SHARED: &str = "_shared";
+
+/// The folder name of a repository. A name has no `+`, and begins with a letter or digit.
+pub(super) fn key_of(repository: &str) -> String {
+    repository.replace('/', "+")
+}
+
+type Slot = Mutex<Option<(Arc<Store>, StoreFolder)>>;
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn entries(folder: &Path) -> Result<Vec<PathBuf>, FileError> {
+    let listed = fs::read_dir(folder).and_then(|it| it.map(|it| Ok(it?.path())).collect());
+    let mut paths: Vec<PathBuf> = listed.map_err(FileError::io("list", folder))?;
+    paths.sort();
+    Ok(paths)
+}
+
+pub(super) struct Stores {
+    folder: PathBuf,
+    open: Mutex<BTreeMap<String, Arc<Slot>>>,
+    /// The revision and the file of each store's latest copy in the backup.
+    copies: Mutex<BTreeMap<String, (u64, PathBuf)>>,
+}
+
+impl Stores {
+    /// Migrates each file below `DATA/import`, and then removes it.
+    pub(super) fn open(data: &Path) -> Result<Stores, Failure> {
+        let (folder, import) = (data.join("records"), data.join("import"));
+        for path in [&folder, &import] {
+            file::create_private_folder(path).and_then(|()| file::sync_folder(path))?;
+        }
+        for source in entries(&import)? {
+            for path in entries(&source)? {
+                let imported =
+                    import_file(&path, &folder.join(source.file_name().unwrap_or_default()));
+                let added = imported.map_err(|it| Failure {
+                    text: format!("cannot import {}: {}", path.display(), it.text),
+                    ..it
+                })?;
+                tracing::info!(file = %path.display(), added, "imported records");
+            }
+        }
+        Ok(Stores {
+            folder,
+            open: Mutex::default(),
+            copies: Mutex::default(),
+        })
+    }
+
+    /// Opens a store, or creates it. A slow start of one store does not delay the others.
+    pub(super) fn get(&self, key: &str) -> Result<Arc<Store>, Failure> {
+        let slot = Arc::clone(locked(&self.open).entry(key.to_owned()).or_default());
+        let mut slot = locked(&slot);
+        if let Some((store, _)) = &*slot {
+            return Ok(Arc::clone(store));
+        }
+        let folder = StoreFolder::lock(&self.folder.join(key))?;
+        Ok(Arc::clone(
+            &slot.insert((Arc::new(folder.open()?), folder)).0,
+        ))
+    }
+
+    /// Copies each store that has changed. Returns the first failure, after it has tried all stores.
+    pub(super) fn back_up(&self, backup: &Path) -> Result<(), Failure> {
+        let folders = entries(&self.folder)?;
+        let keys = folders
+            .iter()
+            .filter(|it| it.is_dir())
+            .filter_map(|it| it.file_name()?.to_str());
+        Vec::from_iter(keys.map(|key| self.copy(key, &backup.join(key))))
+            .into_iter()
+            .collect()
+    }
+
+    /// Removes only a copy that this process has written. So a service that has lost its data destroys no backup.
+    fn copy(&self, key: &str, folder: &Path) -> Result<(), Failure> {
+        let (store, mut copies) = (self.get(key)?, locked(&self.copies));
+        let revision = store.revision()?;
+        if revision == 0
+            || copies
+                .get(key)
+                .is_some_and(|it| it.0 == revision && it.1.exists())
+        {
+            return Ok(());
+        }
+        let bytes = store.backup()?;
+        let path = folder.join(Digest::of(&bytes).to_string());
+        file::create_private_folder(folder).and_then(|()| file::sync_folder(folder))?;
+        file::replace_file(&path, &bytes, Access::Private)?;
+        if let Some((_, earlier)) = copies
+            .insert(key.to_owned(), (revision, path.clone()))
+            .filter(|it| it.1 != path)
+        {
+            drop(fs::remove_file(earlier));
+        }
+        Ok(())
+    }
+}
+
+fn import_file(path: &Path, folder: &Path) -> Result<u64, Failure> {
+    let (backup, folder) = (
+        file::read_at_most(path, BACKUP_BYTES_MAX)?,
+        StoreFolder::lock(folder)?,
+    );
+    let added = folder.migrate(&folder.plan(&backup)?, &backup)?;
+    fs::remove_file(path).map_err(FileError::io("remove", path))?;
+    Ok(added)
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_brain_memory::plain_note;
+    use redlatch_types::sign::SigningKey;
+
+    use super::*;
+
+    #[test]
+    fn a_service_that_has_lost_its_data_keeps_the_backup_and_imports_it() {
+        let [lost, data, backup] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let key = key_of("team/app");
+        for (data, texts) in [(&lost, &["a", "b"][..]), (&data, &["c"][..])] {
+            let stores = Stores::open(data.path()).unwrap();
+            for text in texts {
+                let note = plain_note(
+                    "team/app",
+                    "agent",
+                    text,
+                    1_000,
+                    &SigningKey::from_seed([7; 32]),
+                );
+                stores.get(&key).unwrap().add(&note).unwrap();
+                stores.back_up(backup.path()).unwrap();
+            }
+        }
+        let (copies, import) = (
+            backup.path().join(&key),
+            data.path().join("import").join(&key),
+        );
+        assert_eq!(entries(&copies).unwrap().len(), 2);
+        fs::rename(copies, &import).unwrap();
+        assert_eq!(
+            Stores::open(data.path())
+                .unwrap()
+                .get(&key)
+                .unwrap()
+                .revision()
+                .unwrap(),
+            3
+        );
+        assert_eq!(entries(&import).unwrap().len(), 0);
+
+        fs::write(import.join("damaged"), "no backup").unwrap();
+        let refused = Stores::open(data.path()).err().unwrap();
+        assert!(refused.text.contains("damaged"), "{refused}");
+    }
+}

@@ -1,0 +1,185 @@
+//! Reads the organism's facts: before each answer, and once a second.
+//!
+//! A call gets facts from a read that began after its arrival. So a revocation or narrower paths hold for the next answer,
+//! and nothing is answered without a majority of the nodes. Calls that arrive together share one read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use redlatch_client::Client;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_service::diagnostics::Condition;
+use tokio::sync::{mpsc, oneshot};
+
+use super::backend::{Disk, Source};
+use super::runtime::Runtime;
+use crate::organism::{Facts, Reader, journal_head};
+
+/// How often the facts are read without a call.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the nodes may take for one read.
+const NODES_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a brain fetches while its snapshot is not of the journal's commit.
+const LAGGING_INTERVAL: Duration = Duration::from_secs(5);
+/// How often it fetches otherwise. A branch without a gate moves without the journal.
+const FETCH_INTERVAL: Duration = Duration::from_secs(60);
+/// Calls that wait for the next read. Further calls wait for a place.
+const WAITING_MAX: usize = 256;
+
+/// One read.
+pub(super) struct Current {
+    pub(super) facts: Facts,
+    /// By repository: the commit that the journal has on the default branch.
+    pub(super) landed: BTreeMap<String, String>,
+}
+
+type Reply = oneshot::Sender<Arc<Current>>;
+
+/// The side of the calls.
+#[derive(Clone)]
+pub(super) struct Asker(mpsc::Sender<Reply>);
+
+impl Asker {
+    /// `None` if the nodes have not confirmed the facts.
+    pub(super) async fn current(&self) -> Option<Arc<Current>> {
+        let (reply, current) = oneshot::channel();
+        self.0.send(reply).await.ok()?;
+        current.await.ok()
+    }
+}
+
+/// What the watch knows about a default branch.
+struct Branch {
+    /// The journal's position and the ref at the last lookup.
+    asked: (u64, String),
+    landed: Option<String>,
+    refreshed: Monotonic,
+}
+
+pub(super) struct Watch {
+    client: Client,
+    reader: Reader,
+    runtime: Arc<Runtime<Disk>>,
+    condition: Condition,
+    waiting: mpsc::Receiver<Reply>,
+    branches: BTreeMap<String, Branch>,
+}
+
+impl Watch {
+    pub(super) fn new(
+        client: &Client,
+        runtime: Arc<Runtime<Disk>>,
+        condition: Condition,
+    ) -> (Watch, Asker) {
+        let (asker, waiting) = mpsc::channel(WAITING_MAX);
+        let client = client.with_deadline(NODES_TIMEOUT);
+        (
+            Watch {
+                client,
+                reader: Reader::default(),
+                runtime,
+                condition,
+                waiting,
+                branches: BTreeMap::new(),
+            },
+            Asker(asker),
+        )
+    }
+
+    pub(super) async fn run(mut self) {
+        let mut replies: Vec<Reply> = Vec::new();
+        loop {
+            match self.read().await {
+                Ok(current) => {
+                    self.condition.met();
+                    let current = Arc::new(current);
+                    replies
+                        .drain(..)
+                        .for_each(|it| drop(it.send(Arc::clone(&current))));
+                }
+                Err(reason) => {
+                    self.condition.unmet(reason);
+                    replies.clear();
+                }
+            }
+            // Without a listener there are no calls, and the pause is all that is left.
+            if world::timeout(
+                POLL_INTERVAL,
+                self.waiting.recv_many(&mut replies, WAITING_MAX),
+            )
+            .await
+                == Ok(0)
+            {
+                world::sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+
+    async fn read(&mut self) -> Result<Current, String> {
+        let facts = self.reader.read(&self.client).await.map_err(|it| it.text)?;
+        self.runtime
+            .backend()
+            .position
+            .store(facts.position, Ordering::Relaxed);
+        let sources = facts.repositories.iter().map(|(name, it)| {
+            (
+                name.clone(),
+                Source {
+                    url: it.url.clone(),
+                    paths: it.paths.clone(),
+                },
+            )
+        });
+        self.runtime.serve(sources.collect());
+        let mut landed = BTreeMap::new();
+        for name in facts.repositories.keys() {
+            landed.extend(
+                self.follow(name, facts.position)
+                    .await?
+                    .map(|it| (name.clone(), it)),
+            );
+        }
+        Ok(Current { facts, landed })
+    }
+
+    /// Asks for an ingest after a landing or a rollback. Returns the journal's commit.
+    async fn follow(&mut self, name: &str, position: u64) -> Result<Option<String>, String> {
+        // The first ingest finds the branch.
+        let Some(reference) = self.runtime.backend().branch(name) else {
+            return Ok(None);
+        };
+        let first = || Branch {
+            asked: Default::default(),
+            landed: None,
+            refreshed: Monotonic::now(),
+        };
+        let (branch, asked) = (
+            self.branches.entry(name.to_owned()).or_insert_with(first),
+            (position, reference),
+        );
+        let earlier = branch.landed.clone();
+        if branch.asked != asked {
+            branch.landed = journal_head(&self.client, name, &asked.1)
+                .await
+                .map_err(|it| it.text)?;
+            branch.asked = asked;
+        }
+        let interval = self
+            .runtime
+            .published(name)
+            .ok()
+            .map(|it| match &branch.landed {
+                Some(landed) if *landed != it.snapshot.snapshot.commit().to_string() => {
+                    LAGGING_INTERVAL
+                }
+                _ => FETCH_INTERVAL,
+            });
+        if branch.landed != earlier || interval.is_some_and(|it| branch.refreshed.elapsed() >= it) {
+            branch.refreshed = Monotonic::now();
+            self.runtime.refresh(name);
+        }
+        Ok(branch.landed.clone())
+    }
+}
