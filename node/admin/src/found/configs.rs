@@ -331,11 +331,7 @@ pub(crate) fn print(
         }
         PartyRole::Gate => return print_gate(client(files, addresses), around, host),
         PartyRole::Operator => ("client.toml", config::print(&operator(files, addresses))?),
-        PartyRole::Brain => {
-            let clients = public(host.brain_port.unwrap_or(port::BRAIN));
-            let listen = [clients, local(port::BRAIN_DIAGNOSTICS)];
-            (BRAIN_FILE, print_brain(files, around, host, listen)?)
-        }
+        PartyRole::Brain => (BRAIN_FILE, print_brain(files, around, host)?),
         PartyRole::Runner => return print_runner(client(files, addresses), host),
         PartyRole::Agent if host.provider.is_some() => {
             return print_runner(client(files, addresses), host);
@@ -395,10 +391,12 @@ fn print_brain(
     files: ProcessFiles,
     around: &Surroundings<'_>,
     host: &HostSettings,
-    [clients, diagnostics]: [SocketAddr; 2],
 ) -> Result<String, Failure> {
     // This refuses an unknown repository.
     candidates(around, host)?;
+    let clients = SocketAddr::new(host.listen, host.brain_port.unwrap_or(port::BRAIN));
+    let usual = (Ipv4Addr::LOCALHOST, port::BRAIN_DIAGNOSTICS).into();
+    let diagnostics = host.diagnostics.unwrap_or(usual);
     Ok(config::print(&BrainToml {
         data: files.data,
         genesis: files.genesis,
