@@ -37,7 +37,15 @@ const EDGES: [(&str, &[&str]); 31] = [
     ),
     (
         "redlatch-verifier",
-        &["types", "proto", "link", "service", "cedar", "ballot"],
+        &[
+            "types",
+            "proto",
+            "link",
+            "service",
+            "cedar",
+            "ballot",
+            "brain-model",
+        ],
     ),
     (
         "redlatch-sentinel",

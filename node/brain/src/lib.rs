@@ -1,1 +1,33 @@
-//! The brain of redlatch: where things are, what a change reaches, what others have learned.
+//! `redlatch-brain`: where things are, what a change reaches, and what others have learned.
+//!
+//! ```text
+//!   cli ── Request ─┬─▶ local: a clone, its snapshots and its records ─┬─▶ Answer ─▶ show
+//!                   └─▶ service: the repositories of an organism ──────┘
+//! ```
+//!
+//! Only this program links parsers. It must not decide or permit anything: decisions and stops work without it.
+
+#![forbid(unsafe_code)]
+
+#[cfg(not(madsim))]
+pub mod cli;
+#[cfg(not(madsim))]
+mod local;
+#[cfg(not(madsim))]
+pub mod organism;
+pub mod planted;
+pub mod service;
+#[cfg(not(madsim))]
+mod show;
+
+/// The parsers, in child processes of this program.
+#[cfg(not(madsim))]
+fn parsers() -> redlatch_brain_extract::Parsers {
+    let program =
+        std::env::current_exe().unwrap_or_else(|_| redlatch_client::brain::PROGRAM.into());
+    redlatch_brain_extract::Parsers::new(move || {
+        let mut command = std::process::Command::new(&program);
+        command.arg("parse");
+        command
+    })
+}

@@ -1,3 +1,9 @@
-//! The program `redlatch-brain`.
+//! The program `redlatch-brain`. The simulated world starts the service from the library.
 
+#[cfg(not(madsim))]
+fn main() -> std::process::ExitCode {
+    redlatch_brain::cli::main()
+}
+
+#[cfg(madsim)]
 fn main() {}

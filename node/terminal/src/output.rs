@@ -87,10 +87,7 @@ pub fn refuse(error: &clap::Error) -> ! {
             .split("\n\n")
             .next()
             .and_then(|it| it.strip_prefix("error: "));
-        let failure = Failure::new(
-            ExitCode::Usage,
-            cause.unwrap_or("a command is missing"),
-        );
+        let failure = Failure::new(ExitCode::Usage, cause.unwrap_or("a command is missing"));
         print_failure(&failure.hint("run it with --help"), None::<&Failed>);
     }
     error.exit()

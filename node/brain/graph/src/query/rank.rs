@@ -15,6 +15,8 @@ pub(super) const ONE: u64 = 1_000;
 const TERMS_MAX: usize = 64;
 /// A commit counts half after this many later ones.
 const HALF_LIFE: u64 = 200;
+/// With fewer commits, the lack of a similar one says little against a question.
+const SHORT_HISTORY: usize = 100;
 /// How many of the best files pass a part of their score to their neighbours.
 const SEEDS: usize = 3;
 /// Words of questions that say nothing about the place.
@@ -75,23 +77,23 @@ impl Weights {
         seek: Signals {
             words: 40,
             coverage: 10,
-            path: 10,
-            file_name: 10,
-            names: 10,
-            defines: 30,
-            history: 25,
-            activity: 20,
-            neighbour: 5,
+            path: 18,
+            file_name: 4,
+            names: 8,
+            defines: 22,
+            history: 32,
+            activity: 8,
+            neighbour: 4,
         },
         roles: [800, 700, 600, 300],
         impact: Relation {
             co_change: 100,
-            reach: 15,
-            usage: 15,
-            dependency: 10,
-            same_folder: 5,
-            twin: 30,
-            activity: 10,
+            reach: 10,
+            usage: 16,
+            dependency: 12,
+            same_folder: 16,
+            twin: 32,
+            activity: 22,
         },
     };
     /// Words alone.
@@ -248,6 +250,8 @@ pub(super) struct Term {
     pub(super) rarity: u64,
     /// The files that have it in their text or path, ascending.
     pub(super) files: Vec<FileId>,
+    pub(super) is_in_path: bool,
+    pub(super) is_in_history: bool,
 }
 
 /// A word of a question that may be the name of a symbol.
@@ -265,7 +269,7 @@ pub(super) struct Evidence {
     /// For each file.
     pub(super) signals: Vec<Signals>,
     /// The largest share of the question that is in the subject of one earlier commit.
-    pub(super) precedent: u64,
+    precedent: u64,
 }
 
 /// The distinct words of a question, without stop words and the numbers of issues.
@@ -359,6 +363,8 @@ impl Evidence {
                 text,
                 rarity: weight,
                 files: having,
+                is_in_path: !in_paths.is_empty(),
+                is_in_history: false,
             });
         }
         let total = self.terms.iter().map(|it| it.rarity).sum::<u64>().max(1);
@@ -412,7 +418,8 @@ impl Evidence {
             asked.for_each(|term| having[term].push(age));
         }
         let (mut shared, mut total) = (vec![0; changes.len()], 1);
-        for ages in &having {
+        for (term, ages) in self.terms.iter_mut().zip(&having) {
+            term.is_in_history = !ages.is_empty();
             let weight = rarity(ages.len(), changes.len());
             ages.iter().for_each(|age| shared[*age] += weight);
             total += weight;
@@ -432,6 +439,46 @@ impl Evidence {
             .for_each(|it| it.history = it.history.isqrt());
         normalize(&mut self.signals, |it| &mut it.history);
         Ok(())
+    }
+
+    /// Whether the question is about this repository. The factors are fitted like [`Weights::MIXED`]. One of the `best`
+    /// files with every term is enough.
+    pub(super) fn is_sufficient(
+        &self,
+        snapshot: &Snapshot,
+        best: &[FileId],
+    ) -> Result<bool, Error> {
+        let coverage = best
+            .iter()
+            .map(|it| self.signals[*it].coverage)
+            .max()
+            .unwrap_or(0);
+        let precedent = (self.precedent * self.terms.len() as u64).min(12 * ONE);
+        let is_defined = self
+            .names
+            .iter()
+            .any(|it| it.is_certain && !it.definitions.is_empty());
+        let in_paths: u64 = self
+            .terms
+            .iter()
+            .filter(|it| it.is_in_path)
+            .map(|it| it.rarity)
+            .sum();
+        let in_paths = (in_paths * ONE / rarity(1, snapshot.files().len()).max(1)).min(3 * ONE);
+        let unknown = self
+            .terms
+            .iter()
+            .filter(|it| it.files.is_empty() && !it.is_in_history)
+            .take(3)
+            .count() as u64;
+        let needed = if snapshot.changes()?.len() < SHORT_HISTORY {
+            18
+        } else {
+            27
+        };
+        let support =
+            27 * coverage + 14 * precedent + 24 * ONE * u64::from(is_defined) + 8 * in_paths;
+        Ok(!best.is_empty() && support >= (needed + 10 * unknown) * ONE)
     }
 
     /// The files that fit the question, best first.

@@ -11,8 +11,6 @@ use crate::snapshot::FileId;
 use crate::view::{Place, View, bounded, check_question, some_of};
 use crate::words;
 
-/// The brain abstains if none of the best files, and no earlier commit, has this share of the question.
-const SUPPORT_MIN: u64 = 450;
 /// The verdict looks at this many files, and `north` lists them.
 const BEST_FILES: u32 = 5;
 /// How many anchors `north` passes on to `context`.
@@ -36,7 +34,7 @@ impl View<'_> {
                 Verdict::Act,
                 format!("the question names {}", self.path(file)),
             ),
-            None => self.judge(&evidence, &ranked),
+            None => self.judge(&evidence, &ranked)?,
         };
         let mut answer = self.answer(verdict, reason);
         for name in evidence
@@ -106,14 +104,18 @@ impl View<'_> {
         Ok(Some(file))
     }
 
-    fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> (Verdict, String) {
+    fn judge(
+        &self,
+        evidence: &Evidence,
+        ranked: &[(FileId, u32)],
+    ) -> Result<(Verdict, String), Error> {
         let best: Vec<FileId> = ranked
             .iter()
             .take(BEST_FILES as usize)
             .map(|it| it.0)
             .collect();
-        let is_unknown = |word: &str| {
-            let whole = words::terms(word).pop();
+        let is_unknown = |name: &Name| {
+            let whole = words::terms(&name.text).pop();
             evidence
                 .terms
                 .iter()
@@ -123,48 +125,40 @@ impl View<'_> {
             evidence
                 .names
                 .iter()
-                .map(|it| it.text.as_str())
-                .filter(|it| is_unknown(it)),
+                .filter(|it| is_unknown(it))
+                .map(|it| it.text.as_str()),
         );
-        let certain: Vec<&Name> = evidence.names.iter().filter(|it| it.is_certain).collect();
-        if let Some(name) = certain
+        // Commits and the parts of a removed name still lead to files, but the name is in none of them.
+        let is_removed = evidence
+            .names
             .iter()
-            .find(|it| best.first().is_some_and(|first| it.definitions == [*first]))
-        {
-            return (
+            .all(|it| it.is_certain && is_unknown(it));
+        if is_removed || !evidence.is_sufficient(self.snapshot, &best)? {
+            let reason = match unknown.is_empty() {
+                true => "no file has enough of these words: ask with fewer words, or with a name"
+                    .to_owned(),
+                false => format!("no file has {unknown}: ask with other words"),
+            };
+            return Ok((Verdict::Abstain, reason));
+        }
+        let defined = evidence
+            .names
+            .iter()
+            .find(|it| it.is_certain && it.definitions == best[..1]);
+        Ok(match (defined, unknown.is_empty()) {
+            (Some(name), true) => (
                 Verdict::Act,
                 format!("only {} defines {}", self.path(best[0]), name.text),
-            );
-        }
-        let support = best
-            .iter()
-            .map(|it| evidence.signals[*it].coverage)
-            .max()
-            .unwrap_or(0)
-            .max(evidence.precedent);
-        let is_only_unknown_names = evidence.names.iter().all(|it| is_unknown(&it.text));
-        match (
-            best.is_empty() || is_only_unknown_names || support < SUPPORT_MIN,
-            unknown.is_empty(),
-        ) {
-            (true, true) => (
-                Verdict::Abstain,
-                "no file has enough of these words: ask with fewer words, or with a name"
-                    .to_owned(),
             ),
-            (true, false) => (
-                Verdict::Abstain,
-                format!("no file has {unknown}: ask with other words"),
-            ),
-            (false, true) => (
+            (None, true) => (
                 Verdict::Verify,
                 "these files fit the words: read them first".to_owned(),
             ),
-            (false, false) => (
+            (_, false) => (
                 Verdict::Verify,
                 format!("these files fit the words, but no file has {unknown}"),
             ),
-        }
+        })
     }
 
     /// The symbol or section of a file that fits the question best, or else the whole file.

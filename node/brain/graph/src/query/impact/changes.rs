@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_brain_model::{
-    Anchor, Answer, Extraction, Hit, HitKind, Lines, Outcome, SymbolKind, Verdict,
+    Anchor, Answer, Extraction, Hit, HitKind, Limit, LimitKind, Lines, Outcome, SymbolKind, Verdict,
 };
 
 use super::{FILES_MAX, Target};
@@ -99,6 +99,13 @@ pub(super) fn targets(
     // A snapshot cannot say whether a deleted path was permitted, unless all are.
     let permits_all = view.snapshot.patterns().iter().any(|it| it == "**");
     differences.retain(|it| view.snapshot.find(&it.path).is_some() || permits_all);
+    if !permits_all {
+        let text = "only some paths are served, so deleted files are not followed".to_owned();
+        answer.limits.push(Limit {
+            kind: LimitKind::UnreadFiles,
+            text,
+        });
+    }
     compare(view, old, differences, answer)
 }
 

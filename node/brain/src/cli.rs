@@ -1,0 +1,309 @@
+//! The command line: it turns words into a request, chooses between clone and service, and prints the answer.
+
+mod analysis;
+mod records;
+
+use std::io::Read;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Parser, Subcommand};
+use redlatch_brain_graph::Repository;
+use redlatch_brain_memory::Organism;
+use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Request, Seek};
+use redlatch_client::{Client, Failure, environment};
+use redlatch_link::exit::ExitCode::{Error, Usage};
+use redlatch_link::{config, exit, text, world};
+use redlatch_terminal::{Common, Done, output};
+use serde::Serialize;
+
+use crate::local::{self, Checkout};
+use crate::{organism, parsers, service, show};
+
+/// The most bytes of a request on standard input.
+const REQUEST_BYTES_MAX: u64 = 4 << 20;
+/// How long a question to a clone waits for the organism's blocks and missions.
+const FACTS_TIMEOUT: Duration = Duration::from_secs(3);
+const HEADING: &str = "Repository";
+const EXAMPLES: &str = "Examples, in any clone:
+  redlatch brain north \"retry failed uploads\"
+  redlatch brain impact main..HEAD";
+
+/// Find where things are, what a change reaches, and what others have learned.
+#[derive(Parser)]
+#[command(name = "redlatch-brain", bin_name = "redlatch brain", version, after_help = EXAMPLES)]
+struct Arguments {
+    #[command(flatten)]
+    source: Source,
+    #[command(flatten)]
+    common: Common,
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// Which repository answers.
+#[derive(Args)]
+struct Source {
+    /// The clone. It may be bare.
+    #[arg(long, global = true, help_heading = HEADING, value_name = "DIR", default_value = ".")]
+    repo: PathBuf,
+    /// The commit to ask about [default: HEAD]. The clone answers, and not the service.
+    #[arg(long, global = true, help_heading = HEADING, value_name = "COMMIT")]
+    at: Option<String>,
+    /// Folder for the clone's snapshots and records [default: .git/redlatch/brain].
+    #[arg(long, global = true, help_heading = HEADING, value_name = "DIR")]
+    cache: Option<PathBuf>,
+    /// Ask the clone, although the configuration names a service.
+    #[arg(long, global = true, help_heading = HEADING)]
+    local: bool,
+    /// The repository's name in the organism, if it has several.
+    #[arg(long, global = true, help_heading = HEADING, value_name = "NAME")]
+    repository: Option<String>,
+    /// The service answers only if it has this revision of its records.
+    #[arg(long, global = true, help_heading = HEADING, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    min_revision: u64,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Say where to start a task.
+    North {
+        /// The task, in a sentence or a few.
+        #[arg(required = true)]
+        task: Vec<String>,
+    },
+    /// Find files, symbols, sections and notes.
+    Seek {
+        /// Words, or the name of a symbol or file.
+        #[arg(required = true)]
+        words: Vec<String>,
+        /// How many files to list [default: 10].
+        #[arg(long, value_name = "N")]
+        limit: Option<u32>,
+    },
+    /// List what a change reaches: dependants, tests, documents, and files that usually change along.
+    Impact {
+        /// A path, a symbol, PATH:SYMBOL, or two commits as OLD..NEW.
+        #[arg(default_value = "HEAD~..HEAD")]
+        target: String,
+        /// How many files to list [default: 20].
+        #[arg(long, value_name = "N")]
+        limit: Option<u32>,
+    },
+    /// Print source, with the signatures of its neighbours, its tests and its notes.
+    Context {
+        /// Each is a path, PATH:FIRST-LAST, PATH:SYMBOL or a symbol.
+        #[arg(required = true)]
+        anchors: Vec<String>,
+        /// The most bytes of text [default: 16000].
+        #[arg(long, value_name = "BYTES")]
+        budget: Option<u32>,
+    },
+    /// Read the clone now, and list the files that were not read completely.
+    Ingest {
+        /// List every file.
+        #[arg(long)]
+        all: bool,
+    },
+    #[command(flatten)]
+    Records(records::Records),
+    #[command(flatten)]
+    Backups(records::Backups),
+    /// Check the paths, symbols and links that documents cite.
+    Documents(analysis::Documents),
+    /// Suggest blocks, and show the drift of ratified blocks.
+    Blocks(analysis::Blocks),
+    /// Measure the answers against the history of a clone.
+    Bench(analysis::Bench),
+    /// Read one request as JSON from standard input.
+    Ask,
+    /// Serve the repositories of an organism. `serve --help` lists its options.
+    Serve,
+}
+
+/// Anything that prints as JSON.
+#[derive(Serialize)]
+struct Printed<T>(T);
+
+impl<T: Serialize> redlatch_client::answer::Answer for Printed<T> {}
+
+/// Runs the program.
+pub fn main() -> ExitCode {
+    let mut words = std::env::args_os().skip(1);
+    match words.next() {
+        Some(first) if first == "parse" => {
+            return redlatch_brain_extract::serve().map_or_else(
+                |error| {
+                    exit::Failure::new(Error, format!("the parser has failed: {error}")).report()
+                },
+                |()| ExitCode::SUCCESS,
+            );
+        }
+        Some(first) if first == "serve" => return service::main(words),
+        _ => {}
+    }
+    let Arguments {
+        source,
+        common,
+        command,
+    } = Arguments::try_parse().unwrap_or_else(|error| output::refuse(&error));
+    run(&source, &common, command).map_or_else(|failure| common.report(&failure), ExitCode::from)
+}
+
+fn run(source: &Source, common: &Common, command: Command) -> Done {
+    let open = || Checkout::open(&source.repo, source.cache.as_deref());
+    let request = match command {
+        Command::North { task } => Request::North(North {
+            task: task.join(" "),
+        }),
+        Command::Seek { words, limit } => Request::Seek(Seek {
+            words: words.join(" "),
+            limit,
+        }),
+        Command::Impact { target, limit } => Request::Impact(Impact { target, limit }),
+        Command::Context { anchors, budget } => Request::Context(Context { anchors, budget }),
+        Command::Records(records) => records.request()?,
+        Command::Documents(documents) => documents.request(),
+        Command::Blocks(blocks) => blocks.request(),
+        Command::Ask => read_request()?,
+        Command::Ingest { all } => {
+            let parsers = parsers();
+            let files = open()?.files(source.at.as_deref(), &parsers)?;
+            for protection in parsers.missing_protections().unwrap_or_default() {
+                output::note(&format!(
+                    "warning: the parsers' sandbox lacks a protection: {protection}"
+                ));
+            }
+            return common.print(&Printed(files), |it| show::files(&it.0, all));
+        }
+        Command::Backups(backups) => {
+            let (text, value) = backups.run(open()?.folder())?;
+            return common.print(&Printed(value), |_| text);
+        }
+        Command::Bench(bench) => return bench.run(source, common),
+        Command::Serve => {
+            return Err(Failure::new(Usage, "`serve` must be the first word")
+                .hint("run: redlatch brain serve --config FILE"));
+        }
+    };
+    let answer = ask(source, common, request)?;
+    common.print(&Printed(&answer), |_| {
+        [
+            show::hits(&answer),
+            records::show(&answer),
+            analysis::text(&answer),
+            show::verdict(&answer),
+        ]
+        .concat()
+    })?;
+    if let (Some(next), output::Format::Table) = (&answer.next, common.output) {
+        output::note(
+            &common.repeat_dir(&format!("next: {}", show::command(next, &source.options()))),
+        );
+    }
+    Ok(0)
+}
+
+impl Source {
+    /// The options that the next command needs to ask the same repository.
+    fn options(&self) -> Vec<String> {
+        let named = [
+            (
+                "--repo",
+                Some(self.repo.display().to_string()).filter(|it| it != "."),
+            ),
+            ("--at", self.at.clone()),
+            (
+                "--cache",
+                self.cache.as_ref().map(|it| it.display().to_string()),
+            ),
+            ("--repository", self.repository.clone()),
+        ];
+        let named = named
+            .into_iter()
+            .filter_map(|(name, value)| Some([name.to_owned(), value?]))
+            .flatten();
+        named
+            .chain(self.local.then(|| "--local".to_owned()))
+            .collect()
+    }
+}
+
+fn read_request() -> Result<Request, Failure> {
+    let invalid = |why: String| {
+        Failure::new(Usage, format!("invalid request: {why}"))
+            .hint(r#"write one JSON object, such as {"seek":{"words":"retry"}}"#)
+    };
+    let mut bytes = Vec::new();
+    std::io::stdin()
+        .take(REQUEST_BYTES_MAX + 1)
+        .read_to_end(&mut bytes)
+        .map_err(|it| invalid(it.to_string()))?;
+    if bytes.len() as u64 > REQUEST_BYTES_MAX {
+        return Err(invalid(format!(
+            "it has more than {REQUEST_BYTES_MAX} bytes"
+        )));
+    }
+    serde_json::from_slice(text::without_byte_order_mark(&bytes))
+        .map_err(|it| invalid(it.to_string()))
+}
+
+fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Failure> {
+    let ask_clone = |subject: Option<&str>, organism: Organism| {
+        let clone = Checkout::open(&source.repo, source.cache.as_deref())?;
+        clone.answer(
+            &request,
+            &local::Asking {
+                at: source.at.as_deref(),
+                subject,
+                organism,
+                extractor: &parsers(),
+            },
+        )
+    };
+    if common.config.is_none()
+        && common.dir.is_none()
+        && environment::variable(config::ENV_FILE).is_none()
+    {
+        return ask_clone(common.subject.as_deref(), Organism::default());
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let runtime = runtime
+        .map_err(|error| Failure::new(Error, format!("cannot start the runtime: {error}")))?;
+    let client = runtime.block_on(async { common.client("agent") })?;
+    // The service knows only landed commits.
+    let needs_clone = source.local || source.at.is_some() || local::last_commit(&request).is_some();
+    if !client.config().brain.is_empty() && !needs_clone {
+        let clone = Repository::open(&source.repo).ok();
+        return runtime.block_on(service::remote::ask(
+            &client,
+            source.repository.as_deref(),
+            &request,
+            source.min_revision,
+            clone.as_ref(),
+        ));
+    }
+    let subject = client.credentials().identity().name.clone();
+    match runtime.block_on(facts(&client, source.repository.as_deref())) {
+        Ok(organism) => ask_clone(Some(&subject), organism),
+        Err(why) => {
+            let mut answer = ask_clone(Some(&subject), Organism::default())?;
+            answer.limits.push(Limit {
+                kind: LimitKind::Lag,
+                text: format!("this answer knows no blocks and missions: {why}"),
+            });
+            Ok(answer)
+        }
+    }
+}
+
+/// The blocks and missions for a clone, or why there are none.
+async fn facts(client: &Client, repository: Option<&str>) -> Result<Organism, String> {
+    match world::timeout(FACTS_TIMEOUT, organism::for_clone(client, repository)).await {
+        Ok(facts) => facts.map_err(|it| it.text),
+        Err(_) => Err("the nodes do not answer".to_owned()),
+    }
+}
