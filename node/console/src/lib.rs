@@ -5,7 +5,8 @@
 //!                                     ├── live: the present, read every second ──▶ pages, notifications
 //!                                     ├── history: an index of the journal ──────▶ pages
 //!                                     ├── cases: the numbers of agents ──────────▶ pages
-//!                                     └── change: clones of the repositories ────▶ pages
+//!                                     ├── change: clones of the repositories ────▶ pages
+//!                                     └── brain: advice from these clones ───────▶ pages
 //! ```
 //!
 //! The console renders the text that a person signs from an intent that it has proven itself. So the person trusts only
@@ -16,6 +17,7 @@
 
 #![forbid(unsafe_code)]
 
+mod brain;
 mod cases;
 mod ceremony;
 mod change;
@@ -103,6 +105,7 @@ pub(crate) struct ConsoleContext {
     /// Address of the console, for example `http://localhost:7480`.
     pub(crate) origin: String,
     pub(crate) clones: Clones,
+    pub(crate) brain: Arc<brain::Answers>,
     pub(crate) history: SharedHistory,
     pub(crate) cases: Arc<SharedCases>,
     /// Whether this is the shared page, which cannot decide or stop.
@@ -133,6 +136,7 @@ impl ConsoleContext {
             common: common.clone(),
             origin,
             clones: Clones::new(cache, repositories),
+            brain: Arc::default(),
             history,
             cases,
             shows_only: guard.token().is_none(),
@@ -252,6 +256,7 @@ async fn run_own(
 fn own_routes(context: Arc<ConsoleContext>) -> Router {
     pages::lists()
         .merge(pages::details(Arc::clone(&context)))
+        .merge(brain::routes())
         .merge(reopen::routes())
         .merge(decision::routes())
         .merge(mark::routes())
@@ -369,6 +374,7 @@ mod tests {
             common,
             origin: "http://localhost:7480".to_owned(),
             clones: Clones::new(PathBuf::new(), Vec::new()),
+            brain: Arc::default(),
             history: SharedHistory::default(),
             cases: Arc::default(),
             _temporary_cache: None,
@@ -404,6 +410,8 @@ mod tests {
             (Method::GET, "/receipts/1".to_owned()),
             (Method::GET, "/git/lines".to_owned()),
             (Method::GET, "/git/log".to_owned()),
+            (Method::GET, "/live/impact".to_owned()),
+            (Method::GET, "/live/drift".to_owned()),
         ] {
             let found = status(&shared, method, &path).await;
             assert_eq!(found, StatusCode::NOT_FOUND, "{path}");

@@ -51,7 +51,8 @@ pub(crate) fn lists() -> Routes {
             "/live/missions",
             missions::parts,
         ))
-        .merge(list("Blocks", "/blocks", "/live/blocks", blocks::parts))
+        .route("/blocks", get(blocks::show))
+        .route(blocks::LIVE, get(blocks::live))
         .merge(list("Stops", "/stops", "/live/stops", stops::parts))
         .merge(list(
             "Organism",

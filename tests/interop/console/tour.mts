@@ -179,17 +179,22 @@ async function decisions(): Promise<string> {
   await openWaiting("five times");
   await sees(".review", "v1 approves v2 approves v3 approves v4 approves unsigned advice", "passed test");
   await sees(".lines .added b", "5");
+  await sees("#impact", "1 test", "unsigned advice");
   await inspect("landing");
   const bar = (await page.locator("#decision").boundingBox())!;
   for (const [part, limit] of Object.entries({
     ".lines": bar.y,
     "#checks": bar.y,
     "#verifiers": bar.y,
+    "#impact": bar.y,
     "#approve": 800,
   })) {
     const box = (await page.locator(part).boundingBox())!;
     assert(box.y >= 0 && box.y + box.height <= limit, `${part} needs scrolling`);
   }
+  await use("#impact summary");
+  await sees("#impact", "tests/test_retry.py", "uses retry of src/retry.py", "may still be reached");
+  await inspect("impact");
   await use("#checks summary");
   await sees("#checks pre", "OK");
   await use(".file summary");
@@ -281,6 +286,15 @@ async function lists() {
   await sees("#found", "0 actions");
   await page.goto(`${origin}/missions/m9`);
   await inspect("failure");
+}
+
+async function blocks() {
+  await approve((await tool("block ratify manual --path manual --path guide --check lint=true")).intent);
+  await page.goto(`${origin}/blocks`);
+  await sees("#live", "demo: manual", "0 of 1");
+  await page.reload();
+  await sees(".brain", "Unsigned advice", "guide", "empty path", "unowned");
+  await inspect("blocks");
 }
 
 async function evidenceRule() {
@@ -401,6 +415,7 @@ try {
   await evidenceRule();
   const counted = await firstCase();
   await release();
+  await blocks();
   await markWrong(counted);
   await sharedPage();
   assertNoFaults();

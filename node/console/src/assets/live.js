@@ -2,6 +2,7 @@
 "use strict";
 
 const LIVE_INTERVAL_MS = 2000;
+const PENDING_INTERVAL_MS = 500;
 const LIVE_TIMEOUT_MS = 10 * 1000;
 // Longer than the console waits for any answer.
 const POST_TIMEOUT_MS = 90 * 1000;
@@ -145,6 +146,16 @@ async function keepLive() {
     // Hidden pages of intents would keep the nodes busy, and take connections that a stop needs.
     if (!document.hidden || location.pathname === "/") {
       await refresh();
+    }
+  }
+}
+
+// Asks for the brain's parts until it has answered. The strip says if the console does not answer.
+async function awaitPending() {
+  while (document.querySelector("[data-pending]")) {
+    await new Promise((resolve) => setTimeout(resolve, PENDING_INTERVAL_MS));
+    for (const part of document.hidden ? [] : document.querySelectorAll("[data-pending]")) {
+      (await getElements(part.dataset.pending, LIVE_TIMEOUT_MS).catch(() => [])).forEach(replace);
     }
   }
 }
@@ -305,4 +316,5 @@ for (const field of document.querySelectorAll("[data-ms]")) {
 rendered();
 if (document.getElementById("strip")) {
   keepLive();
+  awaitPending();
 }

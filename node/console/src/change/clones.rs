@@ -230,6 +230,11 @@ impl Repository {
         }
     }
 
+    /// The bare repository.
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
     /// Whether old commits are missing.
     pub(super) fn is_shallow(&self) -> bool {
         self.folder.join("shallow").exists()
@@ -316,7 +321,8 @@ impl Repository {
         .is_ok()
     }
 
-    async fn fetch_commit(&self, commit: &ObjectId) -> Result<(), Failure> {
+    /// Like [`Repository::obtain`], but waits until the fetch has ended.
+    pub(crate) async fn fetch_commit(&self, commit: &ObjectId) -> Result<(), Failure> {
         let _only_fetch = self.lock.lock().await;
         if self.has(commit).await {
             return Ok(());

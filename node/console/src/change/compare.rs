@@ -96,7 +96,7 @@ impl Range {
         })
     }
 
-    pub(super) fn of_query(query: &Query) -> Result<Range, Failure> {
+    pub(crate) fn of_query(query: &Query) -> Result<Range, Failure> {
         let id = |name| {
             hex::decode(query.get::<String>(name)?.unwrap_or_default())
                 .map(Bytes)
@@ -112,7 +112,7 @@ impl Range {
         })
     }
 
-    pub(super) fn query(&self) -> Query {
+    pub(crate) fn query(&self) -> Query {
         let branch = Query::default()
             .with("repository", &self.branch.repository)
             .with("ref", &self.branch.reference);

@@ -96,7 +96,7 @@ pub(crate) fn before_and_after(old: &str, new: &str) -> [Markup; 2] {
 }
 
 /// The path of a file.
-pub(super) fn name(path: &[u8]) -> Markup {
+pub(crate) fn name(path: &[u8]) -> Markup {
     text(path, false, &[])
 }
 

@@ -1,12 +1,29 @@
 //! The map of the blocks: the parts of each repository, and which of their receipts are fresh.
 
+use axum::extract::State;
+use axum::response::Response;
 use maud::{Markup, html};
 use redlatch_client::answer::{Blocks, ListedBlock};
 
 use crate::ConsoleContext;
+use crate::brain::drift;
 use crate::html::{Tone, badge, list, plain, short_id, table};
+use crate::page::{page, update};
+use crate::request::Context;
 
-pub(super) fn parts(context: &ConsoleContext) -> Markup {
+pub(super) const LIVE: &str = "/live/blocks";
+
+pub(super) async fn show(State(context): Context) -> Response {
+    context.wait_for_first_view().await;
+    let body = html! { h1 { "Blocks" } (parts(&context)) (drift::sections(&context)) };
+    page(&context, "Blocks", LIVE, body)
+}
+
+pub(super) async fn live(State(context): Context) -> Response {
+    update(&context, LIVE, parts(&context))
+}
+
+fn parts(context: &ConsoleContext) -> Markup {
     let view = context.live();
     map(view.blocks.as_ref().filter(|_| view.is_current()))
 }

@@ -24,6 +24,7 @@ use redlatch_types::records::{ActionPayload, RollbackPlan, SovereignActionIntent
 use super::actions::branch;
 use super::bar;
 use crate::ConsoleContext;
+use crate::brain::{Visit, impact};
 use crate::change::compare::Range;
 use crate::change::view::Change;
 use crate::history::index::headline;
@@ -42,6 +43,7 @@ struct Content {
     /// What speaks against it, each in one line.
     concerns: Vec<Markup>,
     checks: Option<Markup>,
+    impact: Option<Markup>,
     body: Markup,
 }
 
@@ -84,7 +86,12 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
             let change = Change::of(context, &range).await;
             let checked =
                 checks::content(&client, intent, &in_force, change.comparison.as_ref()).await;
-            landing(intent, &range, change, checked)
+            // A change that cannot be read has no impact to show.
+            let readable = change.comparison.as_ref();
+            Content {
+                impact: readable.map(|_| impact::of(context, &range, Visit::Load)),
+                ..landing(intent, &range, change, checked)
+            }
         }
         (.., ActionPayload::Call(payload)) => {
             call::content(&client, payload, &intent.proposer_subject_id).await
@@ -113,6 +120,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
                 @if let Some(it) = &intent.measured_optional { (row("Evidence", evidence::verdict(it))) }
                 @if let Some(checks) = content.checks { (row("Checks", checks)) }
                 (row("Verifiers", standing.verifiers()))
+                @if let Some(impact) = content.impact { (row("Impact", impact)) }
                 (row("Way back", html! { (undoing(intent)) }))
             }
             (standing.case())
@@ -154,6 +162,7 @@ fn landing(
         },
         concerns: [checked.concerns, change.concerns].concat(),
         checks: checked.checks,
+        impact: None,
         body: change.body,
     }
 }

@@ -51,6 +51,7 @@ pub(super) async fn content(
         about: html! { "a guarded call on " code { (plain(&resource.path)) } " in " strong { (plain(&resource.realm)) } },
         concerns: Vec::from_iter(concern.map(|it| html! { (it) })),
         checks: None,
+        impact: None,
         body,
     }
 }

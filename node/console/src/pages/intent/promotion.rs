@@ -46,6 +46,7 @@ pub(super) async fn content(
         about: html! { "the manifest " (short_id(digest)) " in " strong { (plain(&terms.realm)) } },
         concerns,
         checks: Some(html! { (badge(Tone::Good, "passed")) " " (counted(terms.required().count(), "required gate")) " and the review" }),
+        impact: None,
         body: html! {
             (release::results(Some(&report)))
             (publication.unwrap_or_else(|it| html! { div data-unread { (problem(&it)) } }))

@@ -1,0 +1,154 @@
+//! Advice from the brain: the impact of a landing, and the drift of blocks. No page and no decision waits for it.
+//!
+//! ```text
+//!   page ─▶ Answers ─ starts ─▶ task: clone ─▶ redlatch-brain
+//!             ▲  └ pending, or the answer            │
+//!   poll ─────┴──────────────── stores ◀─────────────┘
+//! ```
+//!
+//! The program reads the console's own clone, so no service can choose what a person sees.
+
+pub(crate) mod drift;
+pub(crate) mod impact;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use axum::Router;
+use axum::routing::get;
+use maud::{Markup, html};
+use redlatch_client::brain::model::Answer;
+use redlatch_client::{Failure, escape};
+use redlatch_link::world::{self, Monotonic};
+
+use crate::Routes;
+use crate::html::quoted;
+
+/// How long the program may take. The first ingest of a large repository takes longest.
+const TIME_LIMIT: Duration = Duration::from_secs(15 * 60);
+/// A page that loads shows a stored answer up to this age, and else asks again.
+const AGE_MAX: Duration = Duration::from_secs(60);
+/// Most stored and pending answers.
+const ANSWERS_MAX: usize = 32;
+
+/// These routes answer at once, so they never keep a connection of the browser.
+pub(crate) fn routes() -> Routes {
+    Router::new()
+        .route(impact::POLL, get(impact::poll))
+        .route(drift::POLL, get(drift::poll))
+}
+
+/// `None` while the brain works.
+type Outcome = Option<Result<Arc<Answer>, Failure>>;
+
+/// Who asks for an answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Visit {
+    /// A page that loads. It replaces a failure or an old answer.
+    Load,
+    /// A page that waits for the outcome.
+    Poll,
+}
+
+/// The latest answers, each with the time of its last change.
+#[derive(Default)]
+pub(crate) struct Answers {
+    entries: Mutex<BTreeMap<String, (Monotonic, Outcome)>>,
+    /// One program runs at a time, because an ingest uses all cores.
+    running: tokio::sync::Mutex<()>,
+}
+
+impl Answers {
+    /// The outcome so far. Starts `work` in the background if there is none for this key.
+    fn get(
+        self: &Arc<Self>,
+        key: String,
+        visit: Visit,
+        work: impl Future<Output = Result<Answer, Failure>> + Send + 'static,
+    ) -> Outcome {
+        let mut entries = self.entries();
+        match entries.get(&key) {
+            Some((_, None)) => return None,
+            Some((_, outcome)) if visit == Visit::Poll => return outcome.clone(),
+            Some((at, outcome @ Some(Ok(_)))) if at.elapsed() < AGE_MAX => return outcome.clone(),
+            _ => drop(entries.remove(&key)),
+        }
+        if entries.len() >= ANSWERS_MAX {
+            // If all are pending, a later poll starts the work.
+            let ended = entries.iter().filter(|(_, it)| it.1.is_some());
+            let oldest = ended.min_by_key(|(_, it)| it.0)?.0.clone();
+            entries.remove(&oldest);
+        }
+        entries.insert(key.clone(), (Monotonic::now(), None));
+        let answers = Arc::clone(self);
+        world::spawn(async move {
+            let _only_program = answers.running.lock().await;
+            let outcome = Some(work.await.map(Arc::new));
+            answers.entries().insert(key, (Monotonic::now(), outcome));
+        });
+        None
+    }
+
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, (Monotonic, Outcome)>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A part of a page with the id `id`. While the outcome is pending, the page's script polls the address `poll`.
+fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&Answer) -> Markup) -> Markup {
+    html! {
+        div.brain id=(id) data-pending=[outcome.is_none().then_some(poll)] {
+            @match outcome {
+                None => { span.quiet { "The brain is reading the repository…" } }
+                Some(Ok(answer)) => { (show(answer)) }
+                Some(Err(failure)) => { span.quiet { "Not known: " (escape::line(&failure.text)) @if let Some(hint) = &failure.hint { "; " (escape::line(hint)) } } }
+            }
+        }
+    }
+}
+
+/// The outcome on a computer without the program. It says how to install it.
+fn missing_program() -> Outcome {
+    redlatch_client::brain::program().err().map(Err)
+}
+
+/// What an answer could not see.
+fn limits(answer: &Answer) -> Markup {
+    html! { @for limit in &answer.limits { p.quiet { "Limit: " (quoted(&limit.text)) } } }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_client::ExitCode;
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_page_never_waits_and_only_a_reload_repeats_a_failure() {
+        let answers = Arc::<Answers>::default();
+        let get = |key: &str, visit| answers.get(key.to_owned(), visit, std::future::pending());
+        let (fail, failed) = oneshot::channel();
+        let work = async { Err(failed.await.unwrap()) };
+        assert_eq!(answers.get("a".to_owned(), Visit::Load, work), None);
+        assert_eq!(get("a", Visit::Load), None);
+        let failure = Failure::new(ExitCode::Error, "<b>").hint("install it");
+        fail.send(failure.clone()).unwrap();
+        while get("a", Visit::Poll).is_none() {
+            tokio::task::yield_now().await;
+        }
+        let shown = part("x", "/poll", &get("a", Visit::Poll), |_| html! {}).0;
+        assert!(
+            shown.contains("Not known: &lt;b&gt;; install it"),
+            "{shown}"
+        );
+        assert!(!shown.contains("data-pending"), "{shown}");
+        assert_eq!(get("a", Visit::Load), None);
+
+        for number in 0..2 * ANSWERS_MAX {
+            assert_eq!(get(&number.to_string(), Visit::Load), None);
+        }
+        assert_eq!(answers.entries().len(), ANSWERS_MAX);
+    }
+}

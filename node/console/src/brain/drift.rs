@@ -1,0 +1,158 @@
+//! Where the head of a branch and the ratified blocks of its repository disagree.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use http::Uri;
+use maud::{Markup, html};
+use redlatch_client::brain::Brain;
+use redlatch_client::brain::model::report::{Blocks, DriftKind};
+use redlatch_client::brain::model::{Answer, LimitKind, Request};
+use redlatch_client::git::ObjectId;
+use redlatch_client::{ExitCode, Failure};
+use redlatch_types::Digest;
+use redlatch_types::records::{GitRef, Text};
+
+use super::{TIME_LIMIT, Visit, limits, missing_program, part};
+use crate::ConsoleContext;
+use crate::change::clones::Repository;
+use crate::change::lines::name;
+use crate::html::{plain, quoted, short_id, table};
+use crate::page::json_problem;
+use crate::request::{Context, Query};
+
+pub(super) const POLL: &str = "/live/drift";
+
+pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
+    let query = Query::of(&uri);
+    let branch = query.require("repository").and_then(|repository| {
+        let reference = Text::lossy(&query.require::<String>("ref")?);
+        Ok(GitRef {
+            repository,
+            reference,
+        })
+    });
+    match branch {
+        Ok(branch) => of(&context, &branch, Visit::Poll).into_response(),
+        Err(failure) => json_problem(&failure),
+    }
+}
+
+/// A section for each branch that has blocks. The shared page has none, because it shows no code.
+pub(crate) fn sections(context: &Arc<ConsoleContext>) -> Markup {
+    let view = context.live();
+    let blocks = view.rules.iter().flat_map(|it| &it.constitution.blocks);
+    let mut seen = BTreeSet::new();
+    let shown =
+        blocks.filter(|it| !context.shows_only && !it.is_archived() && seen.insert(it.branch.id()));
+    html! {
+        @for branch in shown.map(|it| &it.branch) {
+            section {
+                h2 { "Drift in " (plain(&branch.repository)) ", " (plain(&branch.reference)) }
+                (of(context, branch, Visit::Load))
+            }
+        }
+    }
+}
+
+fn of(context: &Arc<ConsoleContext>, branch: &GitRef, visit: Visit) -> Markup {
+    let query = Query::default().with("repository", &branch.repository);
+    let poll = query.with("ref", &branch.reference).at(POLL);
+    let outcome = missing_program().or_else(|| {
+        let work = ask(Arc::clone(context), branch.clone());
+        context.brain.get(poll.clone(), visit, work)
+    });
+    let id = format!("drift-{}", Digest::of(poll.as_bytes()));
+    part(&id, &poll, &outcome, show)
+}
+
+/// Fetches the branch's head and asks the program. The program reads the blocks from the nodes.
+async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<Answer, Failure> {
+    let common = &context.common;
+    let client = common.current_client("approver").await?;
+    let state = client.nodes.resource(branch.id(), client.left()).await?;
+    let unknown = || Failure::new(ExitCode::Refused, "nothing has landed on this branch yet");
+    let (head, format) = ObjectId::of_bytes(state.head()).ok_or_else(unknown)?;
+    let repository = Repository::of(&context, &branch.repository, format)?;
+    repository.fetch_commit(&head).await?;
+    let brain = Brain::of_clone(repository.folder())?
+        .option("--at", head.to_string())
+        .option("--repository", branch.repository.as_str())
+        .with_variables();
+    let subject = common.subject.as_deref().unwrap_or("approver");
+    let brain = match (&common.config, &common.dir) {
+        (Some(file), _) => brain.option("--config", file),
+        (None, Some(dir)) => brain.option("--dir", dir).option("--as", subject),
+        (None, None) => brain,
+    };
+    brain
+        .ask(&Request::Blocks(Blocks::default()), TIME_LIMIT)
+        .await
+}
+
+fn show(answer: &Answer) -> Markup {
+    // An answer lags if the program could not read the blocks.
+    let is_current = answer.limits.iter().all(|it| it.kind != LimitKind::Lag);
+    let drift = answer
+        .xray
+        .as_ref()
+        .filter(|_| is_current)
+        .map(|it| &it.drift);
+    let rows = drift.into_iter().flatten().map(|it| {
+        let kind = match it.kind {
+            DriftKind::MovedMember => "moved member",
+            DriftKind::EmptyPath => "empty path",
+            DriftKind::Unowned => "unowned",
+            DriftKind::UndeclaredDependency => "undeclared dependency",
+        };
+        [
+            html! { code { (name(it.path.as_bytes())) } },
+            html! { (kind) },
+            html! { @if let Some(block) = &it.block { (plain(block)) } },
+            quoted(&it.reason),
+        ]
+    });
+    html! {
+        p.quiet { "Unsigned advice on commit " (short_id(&answer.commit)) "." }
+        @match drift {
+            None => { p { "The drift is not known." } }
+            Some(drift) if drift.is_empty() => { p { "The brain has found no drift." } }
+            Some(_) => { (table(["Path", "Drift", "Block", "Reason"], rows)) }
+        }
+        (limits(answer))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_client::brain::model::Limit;
+    use redlatch_client::brain::model::report::{Drift, Xray};
+
+    use super::*;
+
+    #[test]
+    fn shows_drift_as_text_and_claims_nothing_without_the_blocks() {
+        let drift = vec![Drift {
+            kind: DriftKind::MovedMember,
+            block: Some("pay".into()),
+            path: "<b>".into(),
+            reason: "<i>".into(),
+        }];
+        let mut answer = Answer {
+            xray: Some(Xray {
+                drift,
+                suggestions: Vec::new(),
+            }),
+            ..Answer::default()
+        };
+        let page = show(&answer).0;
+        for part in ["&lt;b&gt;", "&lt;i&gt;", "moved member", "Unsigned advice"] {
+            assert!(page.contains(part), "no {part:?} in {page}");
+        }
+        let (kind, text) = (LimitKind::Lag, "no blocks".to_owned());
+        answer.limits.push(Limit { kind, text });
+        assert!(show(&answer).0.contains("not known"));
+    }
+}

@@ -1,0 +1,205 @@
+//! What a landing reaches beyond its diff: one line, and a fold with each file and its reason.
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use http::Uri;
+use maud::{Markup, html};
+use redlatch_client::Failure;
+use redlatch_client::brain::Brain;
+use redlatch_client::brain::model::{Answer, Hit, HitKind, Impact, LimitKind, Request, Verdict};
+use redlatch_client::git::ObjectId;
+use redlatch_types::records::BlockV1;
+
+use super::{TIME_LIMIT, Visit, limits, missing_program, part};
+use crate::ConsoleContext;
+use crate::change::clones::Repository;
+use crate::change::compare::Range;
+use crate::change::lines::name;
+use crate::html::{Tone, badge, counted, list, plain, quoted, table};
+use crate::page::json_problem;
+use crate::request::{Context, Query, invalid};
+
+pub(super) const POLL: &str = "/live/impact";
+/// How many reached files are listed.
+const FILES_MAX: u32 = 200;
+/// The kinds of files in the order of the list.
+const KINDS: [(HitKind, &str); 4] = [
+    (HitKind::Dependant, "dependant"),
+    (HitKind::Test, "test"),
+    (HitKind::Document, "document"),
+    (HitKind::CoChange, "usually changes along"),
+];
+
+pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
+    match Range::of_query(&Query::of(&uri)) {
+        Ok(range) => of(&context, &range, Visit::Poll).into_response(),
+        Err(failure) => json_problem(&failure),
+    }
+}
+
+/// The impact of a change, as far as it is known now.
+pub(crate) fn of(context: &ConsoleContext, range: &Range, visit: Visit) -> Markup {
+    let poll = range.query().at(POLL);
+    let outcome = missing_program().or_else(|| match question(context, range) {
+        Ok(work) => context.brain.get(poll.clone(), visit, work),
+        Err(failure) => Some(Err(failure)),
+    });
+    let view = context.live();
+    let blocks = view.rules.iter().flat_map(|it| &it.constitution.blocks);
+    let blocks = blocks.filter(|it| it.branch.repository == range.branch.repository);
+    part("impact", &poll, &outcome, |it| show(it, blocks))
+}
+
+/// The work that fetches both commits and asks the program.
+fn question(
+    context: &ConsoleContext,
+    range: &Range,
+) -> Result<impl Future<Output = Result<Answer, Failure>> + use<>, Failure> {
+    let (new, format) = ObjectId::of_bytes(&range.new.0).ok_or_else(|| invalid("new"))?;
+    let old = ObjectId::of_bytes(&range.old.0).map(|it| it.0);
+    let repository = Repository::of(context, &range.branch.repository, format)?;
+    let request = Request::Impact(Impact {
+        target: format!("{}..{new}", hex::encode(&range.old.0)),
+        limit: Some(FILES_MAX),
+    });
+    Ok(async move {
+        for commit in old.iter().chain([&new]) {
+            repository.fetch_commit(commit).await?;
+        }
+        let brain = Brain::of_clone(repository.folder())?;
+        brain.ask(&request, TIME_LIMIT).await
+    })
+}
+
+fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Markup {
+    let of_kind = |kind| answer.hits.iter().filter(move |it| it.kind == kind);
+    let blocks = Vec::from_iter(blocks.filter_map(|it| Some((it, first_member(answer, it)?))));
+    let files = KINDS.iter().flat_map(|(kind, word)| {
+        of_kind(*kind).map(move |hit| {
+            let hops = hit.hops.filter(|it| *it > 1);
+            [
+                html! { code { (name(hit.anchor.path.as_bytes())) } },
+                html! { (word) @if let Some(hops) = hops { ", " (hops) " hops" } },
+                quoted(&hit.reason),
+            ]
+        })
+    });
+    let of_blocks = blocks.iter().map(|(block, hit)| {
+        let verb = match hit.kind {
+            HitKind::Target => "the change touches ",
+            _ => "the change reaches ",
+        };
+        [
+            html! { strong { (plain(&block.name)) } },
+            html! { "block" },
+            html! { (verb) code { (name(hit.anchor.path.as_bytes())) } },
+        ]
+    });
+    let rows = Vec::from_iter(of_blocks.chain(files));
+    html! {
+        details {
+            summary {
+                (headline(answer))
+                @if !blocks.is_empty() { " · in " (counted(blocks.len(), "block")) ": " strong { (list(blocks.iter().map(|it| &it.0.name))) } }
+                " " span.quiet { "unsigned advice" } " " span.link { "reasons" }
+            }
+            @if !rows.is_empty() { (table(["Name", "Kind", "Reason"], rows)) }
+            (limits(answer))
+        }
+    }
+}
+
+/// The counts in one line. It never says that a change is safe.
+fn headline(answer: &Answer) -> Markup {
+    let counts = KINDS.iter().filter_map(|(kind, word)| {
+        match answer.hits.iter().filter(|it| it.kind == *kind).count() {
+            0 => None,
+            count if *kind == HitKind::CoChange => {
+                Some(format!("{} by history", counted(count, "file")))
+            }
+            count => Some(counted(count, word)),
+        }
+    });
+    let counts = Vec::from_iter(counts).join(", ");
+    let is_truncated = answer
+        .limits
+        .iter()
+        .any(|it| it.kind == LimitKind::Truncated);
+    html! {
+        @if answer.verdict == Verdict::Abstain { (badge(Tone::Doubt, "unknown")) " " (quoted(&answer.reason)) }
+        @else if counts.is_empty() { "No reference to the change was found. It may still reach other files." }
+        @else { (counts) @if is_truncated { ", and more" } }
+    }
+}
+
+/// The first changed or reached file of a block. A shared history does not count.
+fn first_member<'a>(answer: &'a Answer, block: &BlockV1) -> Option<&'a Hit> {
+    let is_member = block.matcher();
+    let mut hits = answer.hits.iter().filter(|it| it.kind != HitKind::CoChange);
+    hits.find(|it| is_member(&it.anchor.path))
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::{GitRef, Text};
+    use serde_json::json;
+
+    use super::*;
+
+    fn shown(verdict: &str, hits: &[(&str, &str)]) -> String {
+        let hit = |(kind, path): &(&str, &str)| {
+            let anchor = json!({ "commit": "", "path": path, "lines": { "first": 1, "last": 1 }, "digest": "" });
+            json!({ "kind": kind, "anchor": anchor, "score": 0, "reason": "uses <i>", "hops": 2 })
+        };
+        let answer = json!({
+            "verdict": verdict, "reason": "cannot read <u>", "commit": "", "snapshot": "", "generation": 1,
+            "hits": Vec::from_iter(hits.iter().map(hit)), "limits": [{ "kind": "truncated", "text": "more <s>" }],
+        });
+        let block = |name: &str| BlockV1 {
+            name: redlatch_kit::id(name),
+            branch: GitRef {
+                repository: redlatch_kit::id("demo"),
+                reference: Text::lossy("refs/heads/main"),
+            },
+            paths: vec![Text::lossy(name)],
+            checks: Vec::new(),
+            boundary_version: 1,
+            contract_version: 1,
+            risk_optional: None,
+        };
+        let blocks = ["pay", "shop"].map(block);
+        show(&serde_json::from_value(answer).unwrap(), blocks.iter()).0
+    }
+
+    #[test]
+    fn shows_each_file_and_block_with_its_reason_as_text() {
+        let hits = [
+            ("target", "money.py"),
+            ("dependant", "pay/<b>\u{202e}.py"),
+            ("test", "a_test.py"),
+            ("document", "a.md"),
+            ("co_change", "shop/a.py"),
+        ];
+        let page = shown("verify", &hits);
+        for part in [
+            "1 dependant, 1 test, 1 document, 1 file by history, and more",
+            "in 1 block: <strong>pay<",
+            "the change reaches <code>pay/&lt;b&gt;",
+            "dependant, 2 hops",
+            "uses &lt;i&gt;",
+            "more &lt;s&gt;",
+            "unsigned advice",
+        ] {
+            assert!(page.contains(part), "no {part:?} in {page}");
+        }
+        assert!(!page.contains('\u{202e}'), "{page}");
+    }
+
+    #[test]
+    fn an_empty_or_unknown_impact_does_not_read_as_safe() {
+        let changed = [("target", "money.py")];
+        assert!(shown("verify", &changed).contains("may still reach other files"));
+        let unknown = shown("abstain", &changed);
+        assert!(unknown.contains(">unknown<") && unknown.contains("cannot read &lt;u&gt;"));
+    }
+}
