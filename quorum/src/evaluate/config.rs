@@ -18,12 +18,13 @@ use super::command::{CommandConfig, Host, sandbox};
 use super::evidence::EvidenceConfig;
 use super::git::GitConfig;
 use super::http::HttpConfig;
+use super::impact::ImpactConfig;
 use super::model::{ModelConfig, ModelEvaluator};
 use super::repositories::{Create, Exceptions, PerRepository, Repositories};
 use super::{Evaluator, Panel};
 
 /// The valid names of evaluators.
-const KNOWN: &str = "git, evidence, model, cedar, http, command/NAME";
+const KNOWN: &str = "git, evidence, impact, model, cedar, http, command/NAME";
 
 /// The section `[evaluate]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -41,6 +42,8 @@ pub struct EvaluateConfig {
     pub repositories: BTreeMap<String, Exceptions>,
     /// Settings of `evidence`: which signed files must exist.
     pub evidence: EvidenceConfig,
+    /// Settings of `impact`: rules about what the change reaches.
+    pub impact: ImpactConfig,
     /// Settings of `model`: a language model that reads the change.
     pub model: ModelConfig,
     /// Settings of `cedar`: the operator's policies.
@@ -60,6 +63,7 @@ impl Default for EvaluateConfig {
             git: GitConfig::default(),
             repositories: BTreeMap::new(),
             evidence: EvidenceConfig::default(),
+            impact: ImpactConfig::default(),
             model: ModelConfig::default(),
             cedar: CedarConfig::default(),
             http: HttpConfig::default(),
@@ -133,6 +137,10 @@ impl<'a> EvaluatorFactory<'a> {
                 "model needs git and evidence beside it, because a change can mislead a model";
             return Err(SetupFailure::setting(key, what));
         }
+        if has("impact") && !has("git") {
+            let what = "impact needs git beside it, because an empty impact does not mean safe";
+            return Err(SetupFailure::setting(key, what));
+        }
         let mut evaluators = Vec::new();
         for (at, name) in names.iter().enumerate() {
             if names[..at].contains(name) {
@@ -171,6 +179,7 @@ impl<'a> EvaluatorFactory<'a> {
                     Ok(Arc::new(evidence.evaluator(&it.quarantine, organism)?))
                 }))?
             }
+            "impact" => self.impact()?,
             "model" => {
                 let model = config.model.clone();
                 self.per_repository(Box::new(move |it| {
@@ -193,6 +202,26 @@ impl<'a> EvaluatorFactory<'a> {
 
     fn per_repository(&self, create: Create) -> Result<Arc<dyn Evaluator>, SetupFailure> {
         Ok(Arc::new(PerRepository::new(&self.repositories, create)?))
+    }
+
+    fn impact(&self) -> Result<Arc<dyn Evaluator>, SetupFailure> {
+        let (defaults, hidden) = (self.config.impact.clone(), self.hidden.to_vec());
+        let mut exceptions = BTreeMap::new();
+        for (name, own) in &self.config.repositories {
+            let mut impact = defaults.clone();
+            impact.guarded_paths = own.guarded_paths.clone().unwrap_or(impact.guarded_paths);
+            impact.rules()?;
+            exceptions.insert(name.clone(), impact);
+        }
+        self.per_repository(Box::new(move |it| {
+            let impact = exceptions.get(&it.git.repository).unwrap_or(&defaults);
+            Ok(Arc::new(impact.evaluator(&Host {
+                binary: Path::new(sandbox::OWN_BINARY),
+                hidden: &hidden,
+                quarantine: &it.quarantine,
+                deadline: Duration::from_millis(impact.deadline_ms),
+            })?))
+        }))
     }
 
     fn command(
@@ -306,6 +335,36 @@ mod tests {
             change(&mut changed);
             let failure = panel(&changed).err().expect("refused").to_string();
             assert!(failure.starts_with(&format!("`{key}`")), "{at}: {failure}");
+        }
+    }
+
+    #[test]
+    fn refuses_impact_without_git_and_with_invalid_settings() {
+        type Change = fn(&mut EvaluateConfig);
+        let cases: [(Change, &str); 7] = [
+            (|it| drop(it.evaluators.remove(0)), "needs git beside it"),
+            (|it| it.impact.hops = 4, "impact.hops"),
+            (|it| it.impact.dependants_max = 1_001, "dependants_max"),
+            (|it| it.impact.deadline_ms = 300_000, "impact.deadline_ms"),
+            (|it| it.impact.guarded_paths.push("/a".into()), "\"/a\""),
+            (
+                |it| {
+                    let web = it.repositories.entry("web".into()).or_default();
+                    web.guarded_paths = Some(vec!["/b".into()]);
+                },
+                "\"/b\"",
+            ),
+            (
+                |it| it.impact.program = "/nowhere".into(),
+                "impact`: program",
+            ),
+        ];
+        for (change, says) in cases {
+            let mut changed = config();
+            changed.evaluators.push("impact".into());
+            change(&mut changed);
+            let failure = panel(&changed).err().expect("refused").to_string();
+            assert!(failure.contains(says), "{failure}");
         }
     }
 

@@ -10,8 +10,8 @@ use std::fmt::Display;
 use redlatch_types::Bytes;
 use redlatch_types::records::BaseV1;
 use redlatch_types::records::CheckV1;
-use redlatch_types::records::*;
 use redlatch_types::records::PullRequestV1;
+use redlatch_types::records::*;
 use redlatch_types::time::rfc3339;
 use serde_json::{Map, Value, json};
 

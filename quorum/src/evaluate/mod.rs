@@ -28,6 +28,8 @@ pub mod git;
 #[cfg(not(madsim))]
 pub mod http;
 #[cfg(not(madsim))]
+pub mod impact;
+#[cfg(not(madsim))]
 mod keys;
 #[cfg(not(madsim))]
 pub mod model;

@@ -41,6 +41,8 @@ pub struct Exceptions {
     pub changed_files_max: Option<u64>,
     /// Most commits between the old and the new head.
     pub commits_max: Option<u64>,
+    /// For the evaluator `impact`: patterns of files that a change must not reach.
+    pub guarded_paths: Option<Vec<String>>,
 }
 
 impl Exceptions {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use redlatch_verifier::evaluate::Evaluator;
 
-use crate::fixture::{Fixture, with_fixture};
+use crate::fixture::with_fixture;
 use crate::testing;
 
 /// The program from `docs/operate/evaluators.md`.
@@ -15,20 +15,6 @@ fn program() -> String {
     let page = fs::read_to_string(path).unwrap();
     let (_, after) = page.split_once("```perl\n").unwrap();
     after.split_once("```").unwrap().0.to_owned()
-}
-
-/// Commits a file to the source repository and offers the commit as a candidate. Returns its id.
-fn candidate(fixture: &Fixture, text: &str) -> Vec<u8> {
-    let source = fixture.folder.path().join("source");
-    let git = |arguments: &[&str]| redlatch_fakes::git::run(&source, arguments);
-    fs::create_dir_all(&source).unwrap();
-    fs::write(source.join("notes"), text).unwrap();
-    git(&["init", "-q"]);
-    git(&["add", "notes"]);
-    git(&["commit", "-q", "-m", "notes"]);
-    let id = git(&["rev-parse", "HEAD"]);
-    git(&["update-ref", &format!("refs/redlatch/candidate/{id}"), &id]);
-    hex::decode(id).unwrap()
 }
 
 #[test]
@@ -41,10 +27,10 @@ fn the_documented_program_finds_a_private_key() {
         fs::set_permissions(&fixture.config.program, executable).unwrap();
         let evaluator = fixture.evaluator(&fixture.config).unwrap();
         let key = "-----BEGIN OPENSSH PRIVATE KEY-----\n";
-        let clean = testing::land_case(&[], &candidate(&fixture, "none\n"), vec![]);
+        let clean = testing::land_case(&[], &fixture.candidate(&[("notes", "none\n")]), vec![]);
         let report = evaluator.evaluate(&clean).await.unwrap();
         assert_eq!(report.seen, ["no private key in the tree"], "{report:?}");
-        let leaky = testing::land_case(&[], &candidate(&fixture, key), vec![]);
+        let leaky = testing::land_case(&[], &fixture.candidate(&[("notes", key)]), vec![]);
         let report = evaluator.evaluate(&leaky).await.unwrap();
         assert_eq!(report.against.len(), 1, "{report:?}");
         assert!(report.against[0].ends_with("notes holds a private key"));

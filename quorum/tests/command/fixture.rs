@@ -124,6 +124,11 @@ impl Fixture {
         &self,
         config: &CommandConfig,
     ) -> Result<CommandEvaluator, SetupFailure> {
+        self.on_host(|host| config.evaluator("test", host))
+    }
+
+    /// Creates an evaluator with this fixture's binary, folders and clones.
+    pub(crate) fn on_host<T>(&self, create: impl FnOnce(&Host<'_>) -> T) -> T {
         let binary = format!("/proc/self/fd/{}", self.binary.as_raw_fd());
         let host = Host {
             binary: binary.as_ref(),
@@ -131,7 +136,23 @@ impl Fixture {
             quarantine: &self.quarantine,
             deadline: Duration::from_secs(120),
         };
-        config.evaluator("test", &host)
+        create(&host)
+    }
+
+    /// Commits files to the source repository and offers the commit as a candidate. Returns its id.
+    pub(crate) fn candidate(&self, files: &[(&str, &str)]) -> Vec<u8> {
+        let source = self.folder.path().join("source");
+        let git = |arguments: &[&str]| redlatch_fakes::git::run(&source, arguments);
+        fs::create_dir_all(&source).unwrap();
+        for (name, text) in files {
+            fs::write(source.join(name), text).unwrap();
+        }
+        git(&["init", "-q"]);
+        git(&["add", "."]);
+        git(&["commit", "-q", "-m", "change"]);
+        let id = git(&["rev-parse", "HEAD"]);
+        git(&["update-ref", &format!("refs/redlatch/candidate/{id}"), &id]);
+        hex::decode(id).unwrap()
     }
 
     /// Runs a script in the sandbox.

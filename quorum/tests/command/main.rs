@@ -6,6 +6,7 @@
 mod answers;
 mod example;
 mod fixture;
+mod impact;
 mod limits;
 mod machine;
 mod secrets;

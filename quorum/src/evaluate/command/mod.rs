@@ -16,6 +16,7 @@ pub mod sandbox;
 mod settings;
 
 use std::path::PathBuf;
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +31,21 @@ use super::{Case, Evaluator, Report, document};
 use sandbox::Plan;
 pub use sandbox::Protection;
 pub use settings::{CommandConfig, Host};
+
+/// Longest answer, in bytes. It has room for the longest finding with JSON escapes.
+const ANSWER_BYTES_MAX: usize = 128 * 1024;
+
+/// What one run gets, in addition to the settings.
+pub(super) struct Job {
+    pub(super) arguments: Vec<String>,
+    /// A folder that it may read.
+    pub(super) read: Option<PathBuf>,
+    /// A folder that it may change, and that outlives the run.
+    pub(super) write: Option<PathBuf>,
+    /// Its standard input.
+    pub(super) input: Vec<u8>,
+    pub(super) answer_bytes_max: usize,
+}
 
 /// The evaluator.
 pub struct CommandEvaluator {
@@ -48,14 +64,37 @@ pub struct CommandEvaluator {
 impl CommandEvaluator {
     async fn judge(&self, case: &Case) -> Result<Report, String> {
         let started = Monotonic::now();
-        let time_left = || self.deadline.saturating_sub(started.elapsed());
-        let clone = world::timeout(time_left(), self.clone_for(case));
+        let clone = world::timeout(self.deadline, self.clone_for(case));
         let clone = clone.await.map_err(|_| {
             format!(
                 "the candidate was not fetched within {} ms",
                 self.deadline.as_millis()
             )
         })??;
+        let mut document = document::of(case);
+        document.insert("clone".to_owned(), json!(clone));
+        let job = Job {
+            arguments: Vec::new(),
+            read: clone,
+            write: None,
+            input: Value::Object(document).to_string().into_bytes(),
+            answer_bytes_max: ANSWER_BYTES_MAX,
+        };
+        let judge = |status: ExitStatus, output: &[u8]| match status.success() {
+            true => answer::read(output).map_err(|error| error.to_string()),
+            false => Err(format!("it failed: {status}")),
+        };
+        self.run(started, job, judge).await
+    }
+
+    /// Runs the program, and lets `judge` read its exit status and output. The deadline counts from `started`.
+    pub(super) async fn run(
+        &self,
+        started: Monotonic,
+        job: Job,
+        judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, String> + Send + 'static,
+    ) -> Result<Report, String> {
+        let time_left = || self.deadline.saturating_sub(started.elapsed());
         let run_slot = world::timeout(time_left(), Arc::clone(&self.run_slots).acquire_owned());
         let Ok(Ok(run_slot)) = run_slot.await else {
             let waited = self.deadline.as_millis();
@@ -63,14 +102,13 @@ impl CommandEvaluator {
                 "no run was free within {waited} ms: runs_max is reached"
             ));
         };
-        let mut document = document::of(case);
-        document.insert("clone".to_owned(), json!(clone));
-        let document = Value::Object(document).to_string().into_bytes();
         let (binary, mut plan, time_left) = (self.binary.clone(), self.plan.clone(), time_left());
-        plan.read.extend(clone);
+        plan.arguments.extend_from_slice(&job.arguments);
+        plan.read.extend(job.read.clone());
+        plan.write.extend(job.write.clone());
         // In its own task, so that the permit is held until the program has ended, even if the caller stops waiting.
         let running = world::spawn(async move {
-            let report = run::run(&binary, &plan, &document, time_left).await;
+            let report = run::run(&binary, &plan, &job, time_left, judge).await;
             drop(run_slot);
             report
         });

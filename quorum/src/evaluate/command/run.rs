@@ -11,12 +11,10 @@ use redlatch_link::world;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, Command};
 
-use super::answer::{self, AnswerError};
+use super::Job;
 use super::sandbox::{self, Plan};
 use crate::evaluate::Report;
 
-/// Longest answer, in bytes. It has room for the longest finding with JSON escapes.
-const ANSWER_BYTES_MAX: usize = 128 * 1024;
 /// Most bytes of standard error. All are read, and only the end is shown.
 const ERROR_BYTES_MAX: usize = 1024 * 1024;
 /// Bytes at the end of standard error that are kept.
@@ -35,37 +33,35 @@ enum Fault {
     TooMuch { stream: &'static str, max: usize },
     #[error("its output cannot be read: {0}")]
     Unreadable(#[from] io::Error),
-    #[error("it failed: {0}")]
-    Failed(ExitStatus),
-    #[error(transparent)]
-    AnswerError(#[from] AnswerError),
 }
 
 /// Runs a program for at most `time_left` and reads its answer. Returns after all of its processes have ended.
 pub(super) async fn run(
     binary: &Path,
     plan: &Plan,
-    document: &[u8],
+    job: &Job,
     time_left: Duration,
+    judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, String>,
 ) -> Report {
     let mut tail = ErrorTail::default();
-    match attempt(binary, plan, document, time_left, &mut tail).await {
-        Ok(report) => report,
-        Err(fault) => Report {
-            seen: tail.lines(),
-            against: vec![fault.to_string()],
-        },
-    }
+    let report = match attempt(binary, plan, job, time_left, &mut tail).await {
+        Ok((status, answer)) => judge(status, &answer),
+        Err(fault) => Err(fault.to_string()),
+    };
+    report.unwrap_or_else(|reason| Report {
+        seen: tail.lines(),
+        against: vec![reason],
+    })
 }
 
 /// Runs the program. `tail` receives the end of its standard error.
 async fn attempt(
     binary: &Path,
     plan: &Plan,
-    document: &[u8],
+    job: &Job,
     time_left: Duration,
     tail: &mut ErrorTail,
-) -> Result<Report, Fault> {
+) -> Result<(ExitStatus, Vec<u8>), Fault> {
     let command = sandbox::command(binary, plan).map_err(Fault::Start)?;
     let mut keeper = Command::from(command)
         .stdin(Stdio::piped())
@@ -73,22 +69,15 @@ async fn attempt(
         .stderr(Stdio::piped())
         .spawn()
         .map_err(Fault::Start)?;
-    let exchanged = world::timeout(time_left, exchange(&mut keeper, document, tail)).await;
+    let exchanged = world::timeout(time_left, exchange(&mut keeper, job, tail)).await;
     // The pipes are closed now, so the keeper ends the program and then itself.
     let status = keeper.wait().await?;
     let answer = exchanged.map_err(|_| Fault::Late(time_left))??;
-    if !status.success() {
-        return Err(Fault::Failed(status));
-    }
-    Ok(answer::read(&answer)?)
+    Ok((status, answer))
 }
 
 /// Writes the document and reads the answer. Owns the pipes, so that they close when this future ends or is dropped.
-async fn exchange(
-    keeper: &mut Child,
-    document: &[u8],
-    tail: &mut ErrorTail,
-) -> Result<Vec<u8>, Fault> {
+async fn exchange(keeper: &mut Child, job: &Job, tail: &mut ErrorTail) -> Result<Vec<u8>, Fault> {
     let pipes = (
         keeper.stdin.take(),
         keeper.stdout.take(),
@@ -99,9 +88,9 @@ async fn exchange(
     };
     // The first failure cancels the others.
     let (answer, (), ()) = tokio::try_join!(
-        read_answer(output),
+        read_answer(output, job.answer_bytes_max),
         tail.follow(errors),
-        write_document(input, document),
+        write_document(input, &job.input),
     )?;
     Ok(answer)
 }
@@ -114,14 +103,14 @@ async fn write_document(mut input: ChildStdin, document: &[u8]) -> Result<(), Fa
     }
 }
 
-async fn read_answer(output: impl AsyncRead + Unpin) -> Result<Vec<u8>, Fault> {
+async fn read_answer(output: impl AsyncRead + Unpin, max: usize) -> Result<Vec<u8>, Fault> {
     let mut answer = Vec::new();
-    let mut output = output.take(ANSWER_BYTES_MAX as u64 + 1);
+    let mut output = output.take(max as u64 + 1);
     output.read_to_end(&mut answer).await?;
-    match answer.len() > ANSWER_BYTES_MAX {
+    match answer.len() > max {
         true => Err(Fault::TooMuch {
             stream: "output",
-            max: ANSWER_BYTES_MAX,
+            max,
         }),
         false => Ok(answer),
     }

@@ -90,11 +90,21 @@ impl CommandConfig {
         let refuse = |what: String| SetupFailure::setting(KEY, format!("{name}: {what}"));
         let full_name =
             Name::new(&format!("command/{name}")).map_err(|error| refuse(error.to_string()))?;
-        self.check(host).map_err(refuse)?;
+        self.sandboxed(full_name, host).map_err(refuse)
+    }
+
+    /// Like [`CommandConfig::evaluator`], with any name. The error is a sentence.
+    pub(in crate::evaluate) fn sandboxed(
+        &self,
+        name: Name,
+        host: &Host<'_>,
+    ) -> Result<CommandEvaluator, String> {
+        self.check(host)?;
         let plan = Plan {
             program: self.program.clone(),
             arguments: self.arguments.clone(),
             read: self.read.clone(),
+            write: Vec::new(),
             scratch: std::env::temp_dir(),
             network: self.network,
             limits: Limits {
@@ -105,9 +115,9 @@ impl CommandConfig {
             },
             may_lack: self.may_lack.clone(),
         };
-        sandbox::probe(host.binary, &plan).map_err(refuse)?;
+        sandbox::probe(host.binary, &plan)?;
         Ok(CommandEvaluator {
-            name: full_name,
+            name,
             binary: host.binary.to_owned(),
             plan,
             quarantine: self.clone.then(|| Arc::clone(host.quarantine)),

@@ -23,7 +23,11 @@ impl Quarantine {
     /// there is none, so that the whole tree counts as changed. The candidate must be fetched.
     ///
     /// Without named checks the journal accepts any branch as a base, so the proposer's choice does not count.
-    pub(super) async fn fork_point(&self, case: &Case, new: &ObjectId) -> Option<ObjectId> {
+    pub(in crate::evaluate) async fn fork_point(
+        &self,
+        case: &Case,
+        new: &ObjectId,
+    ) -> Option<ObjectId> {
         let named = case.intent().base_optional.as_ref();
         let named = named.filter(|_| !case.checks.is_empty());
         let reference = named.map_or("HEAD", |it| it.reference.as_str());

@@ -129,7 +129,7 @@ fn restrict(plan: &Plan) -> Result<(), Fault> {
         .add_rules(path_beneath_rules(DEVICES, devices))
         .map_err(failed)?
         .add_rules(path_beneath_rules(
-            [&plan.scratch],
+            plan.write.iter().chain([&plan.scratch]),
             AccessFs::from_all(ABI::V3),
         ))
         .map_err(failed)?

@@ -40,6 +40,9 @@ pub(super) struct Plan {
     pub(super) arguments: Vec<String>,
     /// Files and folders that it may read and execute, besides [`SYSTEM`].
     pub(super) read: Vec<PathBuf>,
+    /// Folders that it may change, besides its private one. They outlive the run.
+    #[serde(default)]
+    pub(super) write: Vec<PathBuf>,
     /// The folder for temporary files. The keeper replaces it by the private folder of this run.
     pub(super) scratch: PathBuf,
     /// Whether it may connect to other machines.

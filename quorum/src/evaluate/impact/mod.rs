@@ -1,0 +1,132 @@
+//! Evaluator `impact`: computes which files a change reaches beyond its diff, and checks them against this verifier's
+//! rules.
+//!
+//! ```text
+//!   own clone ─▶ redlatch-brain, in the sandbox of `command` ─▶ Answer ─▶ complete? ─▶ rules ─▶ Report
+//!                  └ writes: a cache beside the clone
+//! ```
+//!
+//! The program has no network, so no verifier depends on a shared answer. References match only by name and import. So
+//! this evaluator runs only beside `git`, and can only add a rejection.
+
+mod rules;
+mod settings;
+
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use redlatch_brain_model::{Impact, Request};
+use redlatch_link::file;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::Name;
+use redlatch_types::records::{ActionClass, LandPayload};
+use serde_json::Value;
+
+use super::command::{CommandEvaluator, Job};
+use super::git::{LandingRefs, ObjectId, Quarantine};
+use super::{Case, Evaluator, Report, json};
+use rules::Rules;
+pub use settings::ImpactConfig;
+
+/// The most reached files that the brain lists. A longer list is truncated, which rejects.
+const FILES_MAX: u32 = 1_000;
+const ANSWER_BYTES_MAX: usize = 8 << 20;
+
+/// The evaluator.
+pub struct ImpactEvaluator {
+    /// Its own deadline is longer than that of a ballot, so that a first ingest can finish.
+    program: CommandEvaluator,
+    quarantine: Arc<Quarantine>,
+    rules: Arc<Rules>,
+    deadline: Duration,
+}
+
+impl ImpactEvaluator {
+    async fn judge(&self, case: &Case) -> Result<Report, String> {
+        let Some(land) = case.intent().payload.land() else {
+            return Ok(Report::against("this evaluator judges landings only"));
+        };
+        let report = world::timeout(self.deadline, self.ask(case, land)).await;
+        report.map_err(|_| {
+            format!(
+                "no impact within {} ms; a first ingest goes on, so propose the landing again later",
+                self.deadline.as_millis()
+            )
+        })?
+    }
+
+    async fn ask(&self, case: &Case, land: &LandPayload) -> Result<Report, String> {
+        let started = Monotonic::now();
+        let new = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
+        let landing = LandingRefs {
+            candidate: &new,
+            evidence: &case.intent().evidence,
+        };
+        let clone = self.quarantine.clone_with(landing).await?;
+        let old = match land.old.0.as_slice() {
+            [] => self.quarantine.fork_point(case, &new).await,
+            bytes => Some(ObjectId::new(bytes).ok_or("the old head is not a full object id")?),
+        };
+        let old = old.map(|it| it.to_string()).unwrap_or_default();
+        let request = Request::Impact(Impact {
+            target: format!("{old}..{new}"),
+            limit: Some(FILES_MAX),
+        });
+        // The verifier itself never opens a file in this folder.
+        let cache = clone.with_extension("brain");
+        file::create_private_folder(&cache).map_err(|error| error.to_string())?;
+        let options = [
+            format!("--repo={}", clone.display()),
+            format!("--at={new}"),
+            format!("--cache={}", cache.display()),
+        ];
+        let command = ["--local", "-o", "json", "ask"].map(str::to_owned);
+        let job = Job {
+            arguments: options.into_iter().chain(command).collect(),
+            read: Some(clone),
+            write: Some(cache),
+            input: serde_json::to_vec(&request).map_err(|error| error.to_string())?,
+            answer_bytes_max: ANSWER_BYTES_MAX,
+        };
+        let rules = Arc::clone(&self.rules);
+        let judge = move |status: ExitStatus, output: &[u8]| {
+            if !status.success() {
+                return Err(failure(status, output));
+            }
+            let answer = json::read(output)
+                .map_err(|why| format!("cannot read the answer of redlatch-brain: {why}"))?;
+            Ok(rules.judge(&new.to_string(), &answer))
+        };
+        self.program.run(started, job, judge).await
+    }
+}
+
+/// Says why the program has failed. It prints the cause as JSON, unless it has crashed.
+fn failure(status: ExitStatus, output: &[u8]) -> String {
+    let printed: Value = serde_json::from_slice(output).unwrap_or_default();
+    match printed["error"]["cause"].as_str() {
+        Some(cause) => format!("redlatch-brain has failed: {cause}"),
+        None => format!("redlatch-brain has failed: {status}"),
+    }
+}
+
+impl Evaluator for ImpactEvaluator {
+    fn name(&self) -> Name {
+        self.program.name()
+    }
+
+    fn judges(&self, class: ActionClass) -> bool {
+        class == ActionClass::Land
+    }
+
+    /// A little longer than its own deadline, so that the finding says what to do.
+    fn deadline(&self) -> Option<Duration> {
+        Some(self.deadline + settings::MARGIN)
+    }
+
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+        Box::pin(self.judge(case))
+    }
+}

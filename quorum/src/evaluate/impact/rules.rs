@@ -1,0 +1,163 @@
+//! The operator's rules for what a change may reach.
+
+use redlatch_brain_model::{Answer, Hit, HitKind, LimitKind, Verdict};
+use redlatch_types::pattern::Pattern;
+
+use crate::evaluate::Report;
+
+/// The rules. They come only from the verifier's configuration.
+#[derive(Debug)]
+pub(in crate::evaluate) struct Rules {
+    pub(super) guarded: Vec<Pattern>,
+    pub(super) hops: u32,
+    pub(super) dependants_max: usize,
+}
+
+impl Rules {
+    /// Checks the impact of the candidate `commit`, and reports all violations.
+    pub(super) fn judge(&self, commit: &str, answer: &Answer) -> Report {
+        if let Some(gap) = gap(commit, answer) {
+            return Report::against(format!("the impact is unknown: {gap}"));
+        }
+        let reached = Vec::from_iter(answer.hits.iter().filter(|it| self.is_reached(it)));
+        let mut against = Vec::new();
+        for hit in &reached {
+            let path = &hit.anchor.path;
+            if let Some(pattern) = self.guarded.iter().find(|it| it.matches(path)) {
+                against.push(format!(
+                    "the change reaches {path}, which {} guards, and does not change it: it {}",
+                    pattern.text(),
+                    hit.reason
+                ));
+            }
+        }
+        let dependants = Vec::from_iter(reached.iter().filter(|it| it.kind == HitKind::Dependant));
+        if dependants.len() > self.dependants_max {
+            against.push(format!(
+                "the change has {} dependants; at most {} are allowed. The first is {}: it {}",
+                dependants.len(),
+                self.dependants_max,
+                dependants[0].anchor.path,
+                dependants[0].reason
+            ));
+        }
+        let counts = format!(
+            "commit {commit}: dependants {}, tests and documents {}, hops {}",
+            dependants.len(),
+            reached.len() - dependants.len(),
+            self.hops
+        );
+        let limits = answer.limits.iter().map(|it| it.text.clone());
+        Report {
+            seen: std::iter::once(counts).chain(limits).collect(),
+            against,
+        }
+    }
+
+    /// A shared history does not count, because the proposer writes a part of it.
+    fn is_reached(&self, hit: &Hit) -> bool {
+        !matches!(hit.kind, HitKind::Target | HitKind::CoChange)
+            && hit.hops.is_none_or(|hops| hops <= self.hops)
+    }
+}
+
+/// Why the answer is not the whole impact of `commit`.
+fn gap(commit: &str, answer: &Answer) -> Option<String> {
+    if answer.commit != commit {
+        return Some(format!("the answer is about commit {}", answer.commit));
+    }
+    if answer.verdict == Verdict::Abstain {
+        return Some(answer.reason.clone());
+    }
+    let is_truncated = answer
+        .limits
+        .iter()
+        .any(|it| it.kind == LimitKind::Truncated);
+    is_truncated.then(|| "the list of files is truncated; land smaller changes".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_brain_model::{Anchor, Limit, Lines};
+
+    use super::*;
+
+    fn answer(hits: &[(HitKind, &str, Option<u32>)]) -> Answer {
+        let hit = |&(kind, path, hops): &(HitKind, &str, Option<u32>)| Hit {
+            kind,
+            anchor: Anchor {
+                commit: "c1".into(),
+                path: path.into(),
+                lines: Lines { first: 1, last: 1 },
+                digest: String::new(),
+            },
+            name: None,
+            score: 0,
+            reason: "uses round of money.py".into(),
+            hops,
+            data: None,
+        };
+        Answer {
+            verdict: Verdict::Verify,
+            commit: "c1".into(),
+            hits: hits.iter().map(hit).collect(),
+            ..Answer::default()
+        }
+    }
+
+    fn objections(answer: &Answer) -> Vec<String> {
+        let rules = Rules {
+            guarded: vec![Pattern::new("pay/**").expect("a pattern")],
+            hops: 2,
+            dependants_max: 2,
+        };
+        rules.judge("c1", answer).against
+    }
+
+    #[test]
+    fn rejects_a_guarded_file_only_if_references_reach_it_within_the_hops() {
+        for (kind, hops, is_rejected) in [
+            (HitKind::Dependant, Some(2), true),
+            (HitKind::Dependant, None, true),
+            (HitKind::Test, Some(1), true),
+            (HitKind::Document, Some(1), true),
+            (HitKind::Dependant, Some(3), false),
+            (HitKind::Target, None, false),
+            (HitKind::CoChange, None, false),
+        ] {
+            let against = objections(&answer(&[(kind, "pay/a.py", hops)]));
+            assert_eq!(against.len(), usize::from(is_rejected), "{kind:?} {hops:?}");
+        }
+    }
+
+    #[test]
+    fn counts_only_dependants_for_their_limit() {
+        let mut hits = vec![(HitKind::Dependant, "a.py", Some(1)); 2];
+        hits.push((HitKind::Test, "a_test.py", Some(1)));
+        assert!(objections(&answer(&hits)).is_empty());
+        hits.push(hits[0]);
+        let against = objections(&answer(&hits));
+        assert!(
+            against[0].contains("3 dependants; at most 2"),
+            "{against:?}"
+        );
+    }
+
+    #[test]
+    fn rejects_an_incomplete_answer() {
+        type Change = fn(&mut Answer);
+        let changes: [Change; 3] = [
+            |it| it.commit = "c2".into(),
+            |it| it.verdict = Verdict::Abstain,
+            |it| {
+                let (kind, text) = (LimitKind::Truncated, String::new());
+                it.limits.push(Limit { kind, text });
+            },
+        ];
+        for (at, change) in changes.into_iter().enumerate() {
+            let mut answer = answer(&[]);
+            change(&mut answer);
+            assert!(objections(&answer).concat().contains("unknown"), "{at}");
+        }
+    }
+}
