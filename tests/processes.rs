@@ -5,6 +5,7 @@ mod backup;
 mod bad_input;
 mod ballots;
 mod bench;
+mod brain;
 mod calls;
 mod certificates;
 mod chaos;

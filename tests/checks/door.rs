@@ -15,6 +15,7 @@ use super::*;
 
 /// The exit code that blocks a host's tool call.
 const BLOCKED: i32 = 2;
+const DONE: &str = r#""state":"done""#;
 
 /// A running `redlatch mcp`, and its host.
 struct Mcp {
@@ -272,11 +273,83 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
         (Some(BLOCKED), &json!("deny"))
     );
 
+    the_brain_leads_from_a_task_to_a_candidate(&mut Mcp::start(&clone), &clone);
+    the_brain_can_be_missing_or_slow(&organism, &clone);
+
     organism.kill_all();
     hook(&clone, "hook claude", "ls").assert_exit(BLOCKED, &["is unknown"]);
-    let status = Mcp::start(&clone).call("status", &json!({}));
+    let mut mcp = Mcp::start(&clone);
+    let status = mcp.call("status", &json!({}));
     assert_eq!(status["state"], "unavailable", "{status:#}");
     assert_eq!(status["untrusted_data"]["facts"][0]["freshness"], "unknown");
+    mcp.until("remember", &json!({ "text": "outage" }), DONE);
+    let notes = mcp.until("recall", &json!({}), "outage");
+    assert_eq!(notes["untrusted_data"]["records"][0]["author"], "agent");
+}
+
+fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {
+    binary("redlatch-brain");
+    let head = clone.commit("leap.py", "def is_leap(year):\n    return year % 4 == 0\n");
+    clone.commit("days.py", "from leap import is_leap\nis_leap(2000)\n");
+    let north = mcp.until("north", &json!({ "task": "Repair is_leap" }), DONE);
+    assert_eq!(north["next"]["tool"], "context", "{north:#}");
+    let context = mcp.until("context", &north["next"]["arguments"], DONE);
+    assert!(context["untrusted_data"].to_string().contains("year % 4"));
+    mcp.until("impact", &json!({ "target": "is_leap" }), "days.py");
+    let unknown = mcp.until("seek", &json!({ "words": "no_such_name" }), DONE);
+    assert_eq!(unknown["untrusted_data"]["verdict"], "abstain");
+
+    std::fs::write(clone.folder.join("leap.py"), "").expect("writable");
+    let patch = json!({ "patch": clone.git("diff") + "\n", "message": "Empty it" });
+    assert_eq!(mcp.until("apply", &patch, "leap.py")["state"], "refused");
+    mcp.until("prove", &json!({ "target": "leap.py" }), DONE);
+    let applied = mcp.until("apply", &patch, DONE);
+    let commit = applied["untrusted_data"]["candidate"]["commit"].as_str();
+    let grandparent = format!("rev-parse {}~2", commit.expect("a commit"));
+    assert_eq!(clone.git(&grandparent), head);
+
+    let found = clone.json("agent", "brain seek is_leap");
+    assert_eq!(found["hits"][0]["anchor"]["path"], "leap.py");
+    clone.run("brain --help").assert_exit(0, &[]);
+    clone.run("brain seek").assert_exit(2, &[]);
+}
+
+/// A copy of the tool has no brain beside it. Later a slow one is on its PATH.
+fn the_brain_can_be_missing_or_slow(organism: &Organism, clone: &Checkout) {
+    let copy = organism.path("redlatch");
+    let mut copying = command(Path::new("cp"));
+    Answer::of(copying.arg(binary("redlatch")).arg(&copy)).assert_exit(0, &[]);
+    let tool = |line: &str| {
+        let mut tool = command(Path::new(&copy));
+        tool.current_dir(&clone.folder).args(line.split(' '));
+        tool.env("REDLATCH_DIR", &clone.organism)
+            .env("PATH", organism.path(""));
+        tool
+    };
+    let missing = Answer::of(&mut tool("brain seek is_leap -o json"));
+    missing.assert_exit(1, &["cargo install"]);
+    assert_eq!(missing.json()["error"]["code"], "error");
+    let (mut mcp, words) = (
+        Mcp::of(&mut tool("mcp --wait 0")),
+        json!({ "words": "is_leap" }),
+    );
+    mcp.until("seek", &words, "cargo install");
+    mcp.until("status", &json!({}), r#""state":"stopped""#);
+
+    let (starts, brain) = (organism.path("starts"), binary("redlatch-brain"));
+    let hold = organism.file("hold", "");
+    let script = format!(
+        "#!/bin/sh\nPATH='{}'\necho >>{starts}\nwhile [ -e {hold} ]; do sleep 0.1; done\nexec {} \"$@\"\n",
+        std::env::var("PATH").expect("a PATH"),
+        brain.display()
+    );
+    let slow = organism.file("redlatch-brain", &script);
+    Answer::of(command(Path::new("chmod")).args(["+x", &slow])).assert_exit(0, &[]);
+    let waiting = mcp.until("seek", &words, r#""state":"waiting""#);
+    assert_eq!(waiting["next"]["arguments"], words);
+    std::fs::remove_file(hold).expect("a file");
+    mcp.until("seek", &words, "leap.py");
+    assert_eq!(std::fs::read(starts).expect("a file"), b"\n");
 }
 
 /// A running `redlatch serve`.

@@ -42,7 +42,7 @@ impl Crew {
 
     fn start_service(&mut self, name: &'static str) {
         let section = format!(
-            "[{}]\ncommand = 'sh {}'\naccepts_delegation = {}\nkey_files.API_KEY = '{}'\n",
+            "[{}]\ncommand = 'sh {}'\naccepts_delegation = {}\nbrain_seconds = 120\nkey_files.API_KEY = '{}'\n",
             if name == "reviewer" { name } else { "worker" },
             self.organism.path(&format!("signals/{name}.sh")),
             name == "second",
@@ -237,8 +237,10 @@ fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {
     };
     let first = r#"told 'both plans'
         if told 'deviation: shorter'; then touch feature; echo '{"carry_forward": ["mind the gap"]}'
-        else echo '{"delegate": {"work": "Write the manual", "paths": ["manual"]}}'; fi >$REDLATCH_RESULT"#;
-    let second = r#"told 'Write the manual'; printf 'a\0b' >manual; echo '{"deviations": ["shorter"]}' >$REDLATCH_RESULT"#;
+        else echo '{"delegate": {"work": "check.sh", "paths": ["manual"]}}'; fi >$REDLATCH_RESULT"#;
+    let second = r#"grep -qF '"task":"check.sh"' $REDLATCH_PACKET; told 'FAILED $it'
+        echo "read context $(grep -A1 '^context ' $REDLATCH_PROMPT | tail -n 1 | tr -d '\n' | sha256sum)"
+        printf 'a\0b' >manual; echo '{"deviations": ["shorter"]}' >$REDLATCH_RESULT"#;
     let chair = r#"told 'plan a'; told 'plan b'; echo '{"verdict": "APPROVE", "summary": "both plans", "findings": ["they fit"]}'"#;
     crew.script("first", &format!("{}\n{first}", member("plan a")));
     crew.script("second", &format!("{}\n{second}", member("plan b")));
@@ -255,6 +257,23 @@ fn a_panel_plans_and_a_delegate_lands_a_part(crew: &Crew) {
     crew.clone.json("approver", "mission answer m1 --yes");
     let shown = crew.wait_for("m1", "/state", "complete");
     assert_eq!(events(&shown, "run_delivered", "by"), ["second", "first"]);
+    the_log_names_the_context_that_the_program_has_read(crew, &shown);
+}
+
+/// The delegated task is the name of a file, so the brain has put that file into the prompt.
+fn the_log_names_the_context_that_the_program_has_read(crew: &Crew, shown: &Value) {
+    let digest_after = |text: &str, words: &str| {
+        let (_, rest) = text.split_once(words).expect(words);
+        rest[..64].to_owned()
+    };
+    let mut events = shown["events"].as_array().expect("a list").iter();
+    let delivered = events.find(|it| it["change"] == "run_delivered");
+    let log = digest_after(&delivered.expect("an event").to_string(), "check log ");
+    let log = crew.clone.run(&format!("check log {log}")).out;
+    assert_eq!(
+        digest_after(&log, "the prompt has the brain's context "),
+        digest_after(&log, "read context ")
+    );
 }
 
 fn each_failure_is_a_finding_until_a_founder_is_called(crew: &Crew) {

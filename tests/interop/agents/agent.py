@@ -88,6 +88,22 @@ async def makes_a_guarded_call(agent: Agent) -> None:
     assert called["untrusted_data"]["output"].startswith("1 "), called
 
 
+async def lands_a_proven_patch(agent: Agent) -> None:
+    read = await agent.follow("north", {"task": "first.test"})
+    path = read["untrusted_data"]["hits"][0]["anchor"]["path"]
+    assert (await agent.follow("seek", {"words": path}))["state"] == "done"
+    assert (await agent.follow("impact", {"target": path}))["state"] == "done"
+    await agent.follow("remember", {"text": "It always passes.", "on": [path]})
+    await agent.follow("prove", {"target": path})
+    patch = f"diff --git a/{path} b/{path}\n--- a/{path}\n+++ b/{path}\n@@ -1 +1 @@\n-true\n+exit 0\n"
+    applied = await agent.follow("apply", {"patch": patch, "message": "Exit with 0"})
+    candidate = applied["untrusted_data"]["candidate"]["commit"]
+    assert (await agent.follow("land", {"commit": candidate}))["state"] == "done"
+    subprocess.run(["git", "merge", "--quiet", "--ff-only", candidate], check=True)
+    notes = (await agent.follow("recall", {}))["untrusted_data"]["records"]
+    assert [it["state"] for it in notes if it["text"] == "It always passes."] == ["stale"], notes
+
+
 async def withdraws_what_waits_for_persons(agent: Agent) -> None:
     commit("check.sh", "echo changed")
     reply = await agent.call("land", {})
@@ -110,8 +126,8 @@ async def main() -> None:
     async with Client(StdioServerParameters(**server)) as client:
         assert client.protocol_version == "2026-07-28"
         agent = Agent(client)
-        parts = (lands_after_a_repair, finishes_a_mission, makes_a_guarded_call, withdraws_what_waits_for_persons)
-        for part in (*parts, stops_at_a_red):
+        parts = (lands_after_a_repair, finishes_a_mission, makes_a_guarded_call, lands_a_proven_patch)
+        for part in (*parts, withdraws_what_waits_for_persons, stops_at_a_red):
             await part(agent)
         await agent.call("wait", {"mission": "m1"})
         assert agent.called == {tool.name for tool in (await client.list_tools()).tools}, agent.called
