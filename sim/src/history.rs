@@ -257,6 +257,8 @@ pub struct History {
     pub counted: BTreeMap<(VerifierId, IntentDigest), BTreeSet<Digest>>,
     /// What happened at the gate. Empty in a world without one.
     pub gate: GateSeen,
+    /// What the brain's service did, in order. Empty in a world without one.
+    pub brain: Vec<BrainEvent>,
     /// REDs that the sentinel has accepted.
     pub raised: Vec<RaisedSeen>,
     /// When the faults ended, in microseconds. `None` while faults continue.
@@ -359,6 +361,36 @@ impl History {
             _ => None,
         })
     }
+}
+
+/// One step of the brain's service.
+#[derive(Clone, Debug)]
+pub enum BrainEvent {
+    /// A process has started.
+    Started,
+    /// A caller has heard that its write is stored.
+    Acknowledged {
+        /// The repository.
+        brain: String,
+        /// The record.
+        record: u64,
+    },
+    /// A caller has read a snapshot.
+    Answered {
+        /// The repository.
+        brain: String,
+        /// The snapshot's generation.
+        generation: u64,
+    },
+    /// A brain has read its disks.
+    Loaded {
+        /// The repository.
+        brain: String,
+        /// The generation of its checkpoint, or 0.
+        generation: u64,
+        /// Its records.
+        records: BTreeSet<u64>,
+    },
 }
 
 /// The first key under which nodes reported different values.

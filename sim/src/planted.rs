@@ -14,6 +14,7 @@ use std::any::Any;
 
 use redlatch_actuator::planted::Bug as Actuator;
 use redlatch_ballot::planted::Bug as Verifier;
+use redlatch_brain::planted::Bug as Brain;
 use redlatch_gate::planted::Bug as Gate;
 use redlatch_journal::planted::Bug as Journal;
 use redlatch_raft::planted::Bug as Node;
@@ -50,6 +51,8 @@ pub enum Plant {
     Actuator(Actuator),
     /// The gate lacks a check.
     Gate(Gate),
+    /// The brain's service lacks a check.
+    Brain(Brain),
 }
 
 /// A planted fault that an invariant must find.
@@ -136,6 +139,8 @@ planted! {
         "late_pushes" => "outcomes_are_true";
     Gate(Gate::CallKeyShared) "call-key-shared": "two effectors claim a call with the same key",
         "calls" => "outcomes_are_true";
+    Brain(Brain::EvictsUnsaved) "evicts-unsaved": "a brain is evicted although its checkpoint has failed",
+        "brain" => "brains_lose_nothing";
 
     Journal(Journal::SubjectUnfenced) "subject-unfenced": "a RED on a subject stops nothing",
         "calm" => "nothing_positive_after_latch";
@@ -335,6 +340,7 @@ impl Plant {
             Plant::Sentinel(bug) => Box::new(bug.plant()),
             Plant::Actuator(bug) => Box::new(bug.plant()),
             Plant::Gate(bug) => Box::new(bug.plant()),
+            Plant::Brain(bug) => Box::new(bug.plant()),
         }
     }
 }

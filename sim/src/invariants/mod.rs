@@ -10,6 +10,7 @@ mod acked_never_lost;
 mod admissions_are_decided;
 mod answers_repeat;
 mod applied_monotone;
+mod brains_lose_nothing;
 mod callers_have_signed;
 mod committed_immutable;
 mod decisions_rest_on_votes;
@@ -73,7 +74,7 @@ pub struct Invariant {
 }
 
 /// All invariants.
-pub const ALL: [Invariant; 50] = [
+pub const ALL: [Invariant; 51] = [
     election_safety::INVARIANT,
     vote_monotone::INVARIANT,
     committed_immutable::INVARIANT,
@@ -124,10 +125,11 @@ pub const ALL: [Invariant; 50] = [
     releases_are_tested::INVARIANT,
     old_nodes_are_refused::INVARIANT,
     history_never_forks::INVARIANT,
+    brains_lose_nothing::INVARIANT,
 ];
 
 /// The invariants that watch each process, in a world with that process.
-pub const WATCHED: [(&str, &[&str]); 7] = [
+pub const WATCHED: [(&str, &[&str]); 8] = [
     (
         "redlatch-node",
         &[
@@ -146,6 +148,7 @@ pub const WATCHED: [(&str, &[&str]); 7] = [
         &["red_never_lost", "red_reaches_terminal"],
     ),
     ("redlatch-actuator", &["red_reaches_terminal"]),
+    ("redlatch-brain", &["brains_lose_nothing"]),
     (
         "redlatch effect serve",
         &["gates_obey_latches", "outcomes_are_true"],

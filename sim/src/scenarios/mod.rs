@@ -49,6 +49,7 @@
 //! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
 //! | `runs` | worker, runner, reviewer and leader are killed in each phase of a run; a RED comes, and a block changes |
 //! | `evidence` | an agent earns A3 and loses it by the sentinel's signal, and a release reaches stable, while leaders are killed |
+//! | `brain` | three brains share the memory for one, while their disk is slow or full and their process loses power |
 //! | `nodes_lost` | all nodes are lost, or all but one: the organism comes back from a backup |
 //! | `random` | random faults of nodes, and stops that people reset |
 //!
@@ -56,6 +57,7 @@
 //! Every scenario ends with [`crate::liveness::settle`].
 
 mod admissions;
+mod brain;
 mod calls;
 mod checks;
 mod decision_lifetime;
@@ -166,7 +168,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 49] = [
+pub const ALL: [Scenario; 50] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -401,6 +403,11 @@ pub const ALL: [Scenario; 49] = [
         name: EVIDENCE,
         nodes: 3,
         run: |world, _| Box::pin(evidence::evidence(world)),
+    },
+    Scenario {
+        name: "brain",
+        nodes: 3,
+        run: |world, _| Box::pin(brain::brain(world)),
     },
     Scenario {
         name: "nodes_lost",

@@ -13,6 +13,7 @@
 mod actuator;
 mod agent;
 mod attesters;
+mod brain;
 mod checks;
 mod coordinator;
 pub(crate) mod evidence;
@@ -42,6 +43,7 @@ use crate::seed::{Rng, Seed};
 use crate::trace::Who;
 use crate::world::World;
 
+pub use brain::BrainHost;
 pub use checks::Candidate;
 pub use sentinel::{reds, sign_and_deliver_red};
 

@@ -104,6 +104,7 @@ planted! {
     push_thought_gone;
     fence_stays;
     call_key_shared;
+    evicts_unsaved;
     subject_unfenced;
     freeze_unseen;
     red_latched_again;

@@ -1,0 +1,77 @@
+//! `brains_lose_nothing`: what a brain loads has every acknowledged write, and an eviction loses no snapshot.
+
+use std::collections::BTreeMap;
+
+use super::Invariant;
+use crate::history::{BrainEvent, History};
+
+pub(super) const INVARIANT: Invariant = Invariant {
+    id: "brains_lose_nothing",
+    statement: "a brain loads every acknowledged write and none of another brain, and after an eviction the generation that it last answered from",
+    reason: "M1-I5",
+    check,
+};
+
+fn check(history: &History) -> Result<(), String> {
+    let (mut acknowledged, mut answered) = (Vec::new(), BTreeMap::new());
+    for event in &history.brain {
+        match event {
+            BrainEvent::Started => answered.clear(),
+            BrainEvent::Acknowledged { brain, record } => acknowledged.push((brain, record)),
+            BrainEvent::Answered { brain, generation } => drop(answered.insert(brain, generation)),
+            BrainEvent::Loaded {
+                brain,
+                generation,
+                records,
+            } => {
+                if let Some(lost) = answered.get(brain).filter(|it| **it > generation) {
+                    return Err(format!(
+                        "{brain} was evicted with generation {lost}, and its checkpoint has {generation}"
+                    ));
+                }
+                let mut all = acknowledged.iter();
+                if let Some((owner, record)) =
+                    all.find(|it| (it.0 == brain) != records.contains(it.1))
+                {
+                    return Err(format!(
+                        "record {record} of {owner} is lost or misplaced when {brain} is loaded"
+                    ));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_crash_may_lose_a_snapshot_and_nothing_may_lose_a_write() {
+        let holds = |has_crashed: bool, brain: &str, generation, records: &[u64]| {
+            let mut history = History::default();
+            history.brain.push(BrainEvent::Acknowledged {
+                brain: "a".into(),
+                record: 1,
+            });
+            history.brain.push(BrainEvent::Answered {
+                brain: "a".into(),
+                generation: 2,
+            });
+            history
+                .brain
+                .extend(has_crashed.then_some(BrainEvent::Started));
+            history.brain.push(BrainEvent::Loaded {
+                brain: brain.into(),
+                generation,
+                records: records.iter().copied().collect(),
+            });
+            check(&history).is_ok()
+        };
+        assert!(holds(false, "a", 2, &[1]) && holds(true, "a", 1, &[1]));
+        assert!(!holds(false, "a", 1, &[1]));
+        assert!(!holds(true, "a", 2, &[]));
+        assert!(!holds(false, "b", 2, &[1]));
+    }
+}

@@ -1,0 +1,176 @@
+//! The brain's real runtime over simulated disks, and its callers. A snapshot has no content, and a record is a number.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use redlatch_brain::service::runtime::{Backend, Runtime};
+use redlatch_brain::service::schedule::{Access, Limits};
+use redlatch_link::world::{sleep, spawn};
+use redlatch_service::diagnostics::Diagnostics;
+use redlatch_service::store::{SimDisk, Store, StoreError, Table};
+
+use super::Workload;
+use crate::history::BrainEvent;
+use crate::seed::Rng;
+use crate::trace::Who;
+
+const BRAINS: [&str; 3] = ["app", "docs", "web"];
+const LIMITS: Limits = Limits {
+    workers: 2,
+    queue: 2,
+    loaded_max: 1,
+    job_ms: 400,
+};
+const CALLERS: u64 = 4;
+const GENERATIONS: Table = Table("generations");
+
+/// The machine of the brain's service. It outlives the process.
+#[derive(Clone)]
+pub struct BrainHost {
+    load: Workload,
+    /// The disk with the records.
+    pub records: SimDisk,
+    /// The disk with the checkpoints.
+    pub checkpoints: SimDisk,
+}
+
+fn table(name: &str) -> Table {
+    Table(
+        BRAINS
+            .into_iter()
+            .find(|it| *it == name)
+            .expect("a served brain"),
+    )
+}
+
+fn number(bytes: &[u8]) -> u64 {
+    u64::from_be_bytes(bytes.try_into().expect("eight bytes"))
+}
+
+impl Backend for BrainHost {
+    type Source = ();
+    type Snapshot = ();
+
+    fn fits((): &(), (): &()) -> bool {
+        true
+    }
+
+    fn load(&self, name: &str) -> Result<Option<((), u64)>, String> {
+        let read = || {
+            let rows = self
+                .records
+                .open()?
+                .range(table(name), &[], None, usize::MAX)?;
+            Ok::<_, StoreError>((
+                rows,
+                self.checkpoints.open()?.get(GENERATIONS, name.as_bytes())?,
+            ))
+        };
+        let (rows, saved) = read().map_err(|it| it.to_string())?;
+        let (records, saved) = (
+            rows.iter().map(|it| number(&it.0)).collect(),
+            saved.map(|it| number(&it)),
+        );
+        self.record(
+            "brains loaded",
+            BrainEvent::Loaded {
+                brain: name.to_owned(),
+                generation: saved.unwrap_or(0),
+                records,
+            },
+        );
+        Ok(saved.map(|it| ((), it)))
+    }
+
+    fn ingest(
+        &self,
+        _: &str,
+        (): &(),
+        _: Option<&()>,
+        _: &AtomicBool,
+    ) -> Result<Option<()>, String> {
+        Ok(Some(()))
+    }
+
+    fn checkpoint(&self, name: &str, (): &(), generation: u64) -> Result<(), String> {
+        let saved = self
+            .checkpoints
+            .open()
+            .and_then(|it| it.put(GENERATIONS, name.as_bytes(), &generation.to_be_bytes()));
+        self.load.count(if saved.is_ok() {
+            "checkpoints"
+        } else {
+            "failed checkpoints"
+        });
+        saved.map_err(|it| it.to_string())
+    }
+}
+
+impl BrainHost {
+    /// A machine with empty disks.
+    pub fn new(load: &Workload) -> BrainHost {
+        BrainHost {
+            load: load.clone(),
+            records: SimDisk::new(),
+            checkpoints: SimDisk::new(),
+        }
+    }
+
+    fn record(&self, what: &'static str, event: BrainEvent) {
+        self.load.count(what);
+        self.load.stage.history().brain.push(event);
+    }
+
+    /// Runs one process of the service, with its callers.
+    pub async fn run(self, process: u64) {
+        self.load.stage.note(Who::World, "the brain starts");
+        self.record("brain processes", BrainEvent::Started);
+        let runtime = Runtime::new(self.clone(), LIMITS, &Diagnostics::default());
+        runtime.serve(BRAINS.map(|it| (it.to_owned(), ())).into());
+        for caller in 0..CALLERS {
+            spawn(call(
+                Arc::clone(&runtime),
+                self.load
+                    .rng(&format!("caller {caller} of brain {process}")),
+            ));
+        }
+        runtime.run().await;
+    }
+}
+
+async fn call(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
+    loop {
+        sleep(Duration::from_millis(rng.below(1_000))).await;
+        let (name, record) = (
+            rng.one_of(&BRAINS).expect("three brains"),
+            rng.below(u64::MAX),
+        );
+        let write = move |host: &BrainHost, _: &_| {
+            host.records
+                .open()?
+                .put(table(name), &record.to_be_bytes(), &[])
+        };
+        if let Ok(Ok(())) = runtime.call(name, Access::Write, write).await {
+            runtime.backend().record(
+                "brain writes",
+                BrainEvent::Acknowledged {
+                    brain: name.to_owned(),
+                    record,
+                },
+            );
+        }
+        let read = runtime.call(name, Access::Read, move |host, published| {
+            host.record(
+                "brain reads",
+                BrainEvent::Answered {
+                    brain: name.to_owned(),
+                    generation: published.generation,
+                },
+            );
+        });
+        if read.await.is_ok() && rng.percent(30) {
+            runtime.refresh(name);
+        }
+    }
+}
