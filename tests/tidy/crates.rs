@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 31] = [
+const EDGES: [(&str, &[&str]); 36] = [
     (
         "redlatch-fakes",
         &["types", "proto", "base", "journal", "kit"],
@@ -105,6 +105,28 @@ const EDGES: [(&str, &[&str]); 31] = [
         "redlatch-runner",
         &["types", "proto", "link", "service", "gate", "client"],
     ),
+    ("redlatch-brain-model", &[]),
+    ("redlatch-brain-extract", &["brain-model"]),
+    ("redlatch-brain-graph", &["brain-model"]),
+    (
+        "redlatch-brain-memory",
+        &["types", "base", "service", "brain-model", "brain-graph"],
+    ),
+    (
+        "redlatch-brain",
+        &[
+            "types",
+            "proto",
+            "link",
+            "service",
+            "client",
+            "terminal",
+            "brain-model",
+            "brain-extract",
+            "brain-graph",
+            "brain-memory",
+        ],
+    ),
     (
         "redlatch-admin",
         &[
@@ -129,7 +151,9 @@ const EDGES: [(&str, &[&str]); 31] = [
 ];
 
 /// Dependencies that are allowed for tests only.
-const TESTED_TOGETHER: [(&str, &str); 2] = [
+const TESTED_TOGETHER: [(&str, &str); 4] = [
+    ("redlatch-brain-graph", "redlatch-brain-extract"),
+    ("redlatch-brain-memory", "redlatch-brain-extract"),
     ("redlatch-sentinel", "redlatch-actuator"),
     ("redlatch", "redlatch-proto"),
 ];
@@ -394,6 +418,26 @@ fn pure_crates_reach_no_runtime_storage_or_randomness() {
     assert_no_findings(
         findings,
         "A pure crate must not depend on these packages: remove the dependency or its default features.",
+    );
+}
+
+#[test]
+fn only_the_brain_links_a_parser() {
+    let parsers = ["redlatch-brain-extract", "tree-sitter", "quick-xml", "zip"];
+    let programs = [
+        "redlatch",
+        "redlatch-node",
+        "redlatch-verifier",
+        "redlatch-sentinel",
+        "redlatch-actuator",
+        "redlatch-runner",
+    ];
+    let findings = programs
+        .into_iter()
+        .flat_map(|it| reached(it, &tree_of(it), &parsers));
+    assert_no_findings(
+        findings.collect(),
+        "Start the program redlatch-brain instead.",
     );
 }
 

@@ -34,7 +34,9 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
             "raft/src/log/runtime.rs",
             // The deadline of a parser's process, which the simulator does not run.
             "node/brain/extract/src/process.rs",
-            // The brain's benchmark, which the simulator does not run.
+            // The brain's benchmark, its ingest and its command line, which the simulator does not run.
+            "node/brain/graph/src/ingest.rs",
+            "node/brain/src/local.rs",
             "node/brain/graph/src/bench/speed.rs",
         ],
         instead: "redlatch_link::world::Monotonic",

@@ -19,11 +19,13 @@ use crate::words;
 
 /// How many commits a snapshot reads.
 pub(crate) const COMMITS: usize = 2_000;
+/// An ingest looks for the previous snapshot's commit among this many, before it lists all.
+const RECENT_COMMITS: usize = 16;
 /// A commit with more files says nothing about which files belong together.
 const CHANGED_FILES_MAX: usize = 30;
 const SUBJECT_TERMS_MAX: usize = 40;
 
-/// A commit with one parent.
+/// A commit. Only one with exactly one parent has paths.
 #[derive(Encode, Decode)]
 pub(crate) struct Commit {
     #[n(0)]
@@ -35,6 +37,8 @@ pub(crate) struct Commit {
     /// Pairs of the old and the new path.
     #[n(3)]
     moves: Vec<(String, String)>,
+    #[n(4)]
+    has_one_parent: bool,
 }
 
 /// The commits that a snapshot has read, newest first.
@@ -58,59 +62,102 @@ pub(super) struct History {
     pub(super) is_shallow: bool,
 }
 
+/// A commit as `git rev-list` prints it.
+struct Listed {
+    id: ObjectId,
+    parents: Vec<ObjectId>,
+    subject: String,
+}
+
+fn list(repository: &Repository, start: ObjectId, count: usize) -> Result<Vec<Listed>, Error> {
+    let (count, start) = (format!("--max-count={count}"), start.to_string());
+    let format = "--format=%x00%H %P%x00%s%x00";
+    let log = repository.run(
+        &["rev-list", &count, "--encoding=UTF-8", format, &start],
+        &[],
+    )?;
+    let log = String::from_utf8_lossy(&log);
+    let fields: Vec<&str> = log.split('\0').skip(1).collect();
+    let listed = fields.chunks_exact(3).filter_map(|it| {
+        let mut ids = it[0].split(' ').filter_map(ObjectId::parse);
+        Some(Listed {
+            id: ids.next()?,
+            parents: ids.collect(),
+            subject: it[1].to_owned(),
+        })
+    });
+    Ok(listed.collect())
+}
+
+/// The commits after `previous`, if they form one short line. Git would list the history of `previous` behind them.
+fn line_since(
+    repository: &Repository,
+    start: ObjectId,
+    previous: &Snapshot,
+) -> Result<Option<Vec<Listed>>, Error> {
+    if repository.is_shallow() || previous.is_shallow() {
+        return Ok(None);
+    }
+    let mut line = list(repository, start, RECENT_COMMITS)?;
+    let Some(length) = line.iter().position(|it| it.id == previous.commit()) else {
+        return Ok(None);
+    };
+    line.truncate(length);
+    Ok(line.iter().all(|it| it.parents.len() == 1).then_some(line))
+}
+
 pub(super) fn read(
     repository: &Repository,
     plan: &Plan<'_>,
     files: &[File],
 ) -> Result<History, Error> {
-    let (count, start) = (format!("--max-count={COMMITS}"), plan.commit.to_string());
-    let log = repository.run(
-        &[
-            "rev-list",
-            &count,
-            "--encoding=UTF-8",
-            "--format=%x00%H %P%x00%s%x00",
-            &start,
-        ],
-        &[],
-    )?;
-    let log = String::from_utf8_lossy(&log);
-    let fields: Vec<&str> = log.split('\0').skip(1).collect();
-    let with_one_parent = fields.chunks_exact(3).filter_map(|it| {
-        let (id, parent) = it[0].split_once(' ')?;
-        Some((ObjectId::parse(parent)?, ObjectId::parse(id)?, it[1]))
-    });
-    let listed: Vec<(ObjectId, ObjectId, &str)> = with_one_parent.collect();
-
-    let mut known = FxHashMap::default();
-    if let Some(previous) = plan
+    let previous = plan
         .previous
-        .filter(|it| it.patterns() == plan.paths.patterns())
-    {
-        known.extend(stored(previous)?.into_iter().map(|it| (it.id, it)));
-    }
-    let unknown: Vec<_> = listed
+        .filter(|it| it.patterns() == plan.paths.patterns());
+    let (mut older, line) = match previous {
+        Some(previous) => (
+            stored(previous)?,
+            line_since(repository, plan.commit, previous)?,
+        ),
+        None => (Vec::new(), None),
+    };
+    let (listed, mut known) = match line {
+        Some(line) => (line, FxHashMap::default()),
+        None => (
+            list(repository, plan.commit, COMMITS)?,
+            older.drain(..).map(|it| (it.id, it)).collect(),
+        ),
+    };
+    // The oldest commit of a shallow clone has no parent, and gets one when the clone is deepened.
+    let is_unknown = |it: &&Listed| known.get(&it.id).is_none_or(|known| !known.has_one_parent);
+    let unknown: Vec<&Listed> = listed
         .iter()
-        .filter(|it| !known.contains_key(&it.1))
+        .filter(|it| it.parents.len() == 1)
+        .filter(is_unknown)
         .collect();
     // In parts, so that many large commits are never in memory at once.
     for part in unknown.chunks(COMMITS / 4) {
-        let pairs: Vec<_> = part.iter().map(|it| (it.0, it.1)).collect();
-        for ((_, id, subject), mut differences) in part.iter().zip(repository.differences(&pairs)?)
-        {
+        let pairs: Vec<_> = part.iter().map(|it| (it.parents[0], it.id)).collect();
+        for (listed, mut differences) in part.iter().zip(repository.differences(&pairs)?) {
             differences.retain(|it| plan.paths.permits(&it.path));
-            known.insert(*id, commit(*id, subject, &differences));
+            known.insert(listed.id, commit(listed, &differences));
         }
     }
-    let commits: Vec<Commit> = listed.iter().filter_map(|it| known.remove(&it.1)).collect();
+    let newer = listed.iter().map(|it| {
+        known
+            .remove(&it.id)
+            .filter(|_| it.parents.len() == 1)
+            .unwrap_or_else(|| commit(it, &[]))
+    });
+    let commits: Vec<Commit> = newer.chain(older).take(COMMITS).collect();
     Ok(History {
         changes: Page::of(&changes(&commits, files)),
         commits: Page::of(&commits),
-        is_shallow: repository.is_shallow() && fields.len() / 3 < COMMITS,
+        is_shallow: repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty()),
     })
 }
 
-fn commit(id: ObjectId, subject: &str, differences: &[Difference]) -> Commit {
+fn commit(listed: &Listed, differences: &[Difference]) -> Commit {
     let kept = differences.iter().filter(|it| it.new.is_some());
     let mut paths: Vec<String> = kept
         .take(CHANGED_FILES_MAX + 1)
@@ -119,7 +166,11 @@ fn commit(id: ObjectId, subject: &str, differences: &[Difference]) -> Commit {
     if paths.len() > CHANGED_FILES_MAX {
         paths.clear();
     }
-    let terms = words::terms(if paths.is_empty() { "" } else { subject });
+    let terms = words::terms(if paths.is_empty() {
+        ""
+    } else {
+        &listed.subject
+    });
     let terms: BTreeSet<String> = terms.into_iter().take(SUBJECT_TERMS_MAX).collect();
     let mut moves = pairs(differences, |it| it.old.or(it.new));
     moves.extend(pairs(differences, |it| file_name(&it.path)));
@@ -127,7 +178,8 @@ fn commit(id: ObjectId, subject: &str, differences: &[Difference]) -> Commit {
     moves.sort_by(|a, b| a.0.cmp(&b.0));
     moves.dedup_by(|a, b| a.0 == b.0);
     Commit {
-        id,
+        id: listed.id,
+        has_one_parent: listed.parents.len() == 1,
         terms: Vec::from_iter(terms).join(" "),
         paths,
         moves,

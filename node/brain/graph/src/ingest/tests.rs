@@ -44,7 +44,7 @@ fn incremental_and_full_ingest_give_the_same_digest_along_random_commits() {
         },
         rng,
     );
-    let steps = proptest::collection::vec((0..6_u8, 0..8_u8, 0..8_u8), 25);
+    let steps = proptest::collection::vec((0..7_u8, 0..8_u8, 0..8_u8), 25);
     let result = runner.run(&steps, |steps| {
         let project = Project::new();
         project.commit(
@@ -71,6 +71,16 @@ fn incremental_and_full_ingest_give_the_same_digest_along_random_commits() {
                     "--allow-empty",
                     "--message=Other words",
                 ])),
+                3 => {
+                    let side = project.git(&["commit-tree", "-m", "A side line", "HEAD^{tree}"]);
+                    project.git(&[
+                        "merge",
+                        "--quiet",
+                        "--no-edit",
+                        "--allow-unrelated-histories",
+                        &side,
+                    ]);
+                }
                 _ => project.commit("Write a helper", &[(&path, &text)]),
             }
             project.commit(&format!("Step {step}"), &[]);

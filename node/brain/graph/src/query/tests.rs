@@ -143,6 +143,7 @@ fn seek_finds_stems_sections_and_the_words_of_earlier_commits() {
         ("docs/prices.md".to_owned(), "Refunds".to_owned())
     );
     assert_eq!(first("follow legislation").0, "shop/tax.py");
+    assert_eq!(first("improve send").0, "shop/mail.py");
 }
 
 #[test]
