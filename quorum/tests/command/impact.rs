@@ -87,7 +87,8 @@ fn rejects_a_change_that_reaches_a_guarded_file() {
 #[test]
 fn rejects_if_the_program_fails_and_lets_it_write_only_its_cache() {
     with_fixture(async |fixture| {
-        let new = fixture.candidate(&[("pay.py", PAY)]);
+        let old = fixture.candidate(&[("pay.py", PAY)]);
+        let new = fixture.candidate(&[("money.py", &money(2, '$'))]);
         let config = config(fixture.folder.path().join("brain"));
         let cause = r#"echo '{"error":{"cause":"no disk"}}'; exit 1"#;
         for (script, says) in [
@@ -107,7 +108,7 @@ fn rejects_if_the_program_fails_and_lets_it_write_only_its_cache() {
         ] {
             fs::write(&config.program, format!("#!/bin/sh\n{script}\n")).unwrap();
             fs::set_permissions(&config.program, fs::Permissions::from_mode(0o755)).unwrap();
-            assert_rejects(&judge(&fixture, &config, &new, &new).await, says);
+            assert_rejects(&judge(&fixture, &config, &old, &new).await, says);
         }
         let hurried = ImpactConfig {
             deadline_ms: 1,
@@ -115,12 +116,12 @@ fn rejects_if_the_program_fails_and_lets_it_write_only_its_cache() {
         };
         fs::write(&config.program, "#!/bin/sh\nexec tail -f /dev/null\n").unwrap();
         assert_rejects(
-            &judge(&fixture, &hurried, &new, &new).await,
+            &judge(&fixture, &hurried, &old, &new).await,
             "no impact within 1 ms",
         );
         let evaluator = fixture.on_host(|host| config.evaluator(host)).unwrap();
         fs::remove_file(&config.program).unwrap();
-        let report = evaluator.evaluate(&land_case(&new, &new, vec![])).await;
+        let report = evaluator.evaluate(&land_case(&old, &new, vec![])).await;
         assert_rejects(&report.unwrap(), "has failed");
     });
 }

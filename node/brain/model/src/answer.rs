@@ -1,11 +1,9 @@
 //! What the brain answers. An answer is unsigned advice, and permits nothing.
 
-use std::fmt;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::extraction::Lines;
+use crate::anchor::Anchor;
 
 /// The answer to any request. It comes from one snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -83,26 +81,6 @@ impl Verdict {
             Verdict::Verify => "verify",
             Verdict::Abstain => "abstain",
         }
-    }
-}
-
-/// A place in a repository.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Anchor {
-    /// The commit.
-    pub commit: String,
-    /// The file. A byte that is not UTF-8 is written as \xNN.
-    pub path: String,
-    /// The lines.
-    pub lines: Lines,
-    /// SHA-256 of these lines. Line ends and a byte-order mark do not count.
-    pub digest: String,
-}
-
-/// Prints `PATH:FIRST-LAST`, which a request takes as an anchor.
-impl fmt::Display for Anchor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}-{}", self.path, self.lines.first, self.lines.last)
     }
 }
 

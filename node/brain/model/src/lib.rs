@@ -9,13 +9,15 @@
 
 #![forbid(unsafe_code)]
 
+mod anchor;
 mod answer;
 mod extraction;
 pub mod record;
 pub mod report;
 mod request;
 
-pub use answer::{Anchor, Answer, Hit, HitKind, Limit, LimitKind, Verdict};
+pub use anchor::Anchor;
+pub use answer::{Answer, Hit, HitKind, Limit, LimitKind, Verdict};
 pub use extraction::{
     Citation, CitationKind, Extraction, Extractor, FILE_BYTES_MAX, Import, Lines, Outcome,
     Reference, Symbol, SymbolKind,

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::answer::Anchor;
+use crate::anchor::Anchor;
 
 /// Stores a signed record. Records are never changed: a later one names the earlier one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -73,15 +73,7 @@ impl View<'_> {
             kind: LimitKind::NamesOnly,
             text,
         });
-        let files = targets
-            .iter()
-            .filter_map(|it| it.file)
-            .map(|it| &self.snapshot.files()[it]);
-        let unread = some_of(
-            files
-                .filter(|it| !it.outcome.is_read() && Language::of(&it.path).is_some())
-                .map(|it| it.path.as_str()),
-        );
+        let unread = self.unread_sources(&targets);
         let reached = related.values().filter(|it| it.reached.is_some()).count();
         (answer.verdict, answer.reason) = if unread.is_empty() {
             (
@@ -101,6 +93,14 @@ impl View<'_> {
             )
         };
         Ok(answer)
+    }
+
+    fn unread_sources(&self, targets: &[Target]) -> String {
+        let files = targets
+            .iter()
+            .filter_map(|it| self.snapshot.files().get(it.file?));
+        let unread = files.filter(|it| !it.outcome.is_read() && Language::of(&it.path).is_some());
+        some_of(unread.map(|it| it.path.as_str()))
     }
 
     /// The files that a change of `file` may concern, best first. With [`Weights::MIXED`] this is the order of `impact`.

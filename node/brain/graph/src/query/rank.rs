@@ -469,18 +469,18 @@ impl Evidence {
             .terms
             .iter()
             .filter(|it| it.files.is_empty() && !it.is_in_history)
-            .take(3)
             .count() as u64;
         let is_young = snapshot.changes()?.len() < SHORT_HISTORY;
-        // A young repository lacks many ordinary words. There, a word that names a symbol or a file is enough.
+        // A young repository lacks many ordinary words. There, half of them are enough if one names a symbol or a file.
         let is_named = |it: &FileId| self.signals[*it].defines + self.signals[*it].file_name > 0;
-        if is_young && best.first().is_some_and(is_named) {
+        if is_young && 2 * unknown <= self.terms.len() as u64 && best.first().is_some_and(is_named)
+        {
             return Ok(true);
         }
         let needed = if is_young { 18 } else { 27 };
         let support =
             27 * coverage + 14 * precedent + 24 * ONE * u64::from(is_defined) + 8 * in_paths;
-        Ok(!best.is_empty() && support >= (needed + 10 * unknown) * ONE)
+        Ok(!best.is_empty() && support >= (needed + 10 * unknown.min(3)) * ONE)
     }
 
     /// The files that fit the question, best first.

@@ -42,7 +42,7 @@ fn shop() -> Project {
             "from shop.tax import add_tax\n\ndef test_adds():\n    assert add_tax(1)\n",
         ),
         (
-            "docs/prices.md",
+            "manual/prices.md",
             "# Prices\n\nCall `add_tax()`.\n\n## Refunds\n\nA refund takes a week.\n",
         ),
     ];
@@ -140,7 +140,7 @@ fn seek_finds_stems_sections_and_the_words_of_earlier_commits() {
     );
     assert_eq!(
         first("refund week"),
-        ("docs/prices.md".to_owned(), "Refunds".to_owned())
+        ("manual/prices.md".to_owned(), "Refunds".to_owned())
     );
     assert_eq!(first("follow legislation").0, "shop/tax.py");
     assert_eq!(first("improve send").0, "shop/mail.py");
@@ -212,7 +212,7 @@ fn impact_follows_a_private_function_through_its_callers_for_three_hops() {
         "dependant shop/cart.py 1",
         "dependant shop/order.py 2",
         "dependant shop/web.py 3",
-        "document docs/prices.md 1",
+        "document manual/prices.md 1",
         "target shop/tax.py 0",
         "test tests/test_tax.py 1",
     ];

@@ -138,22 +138,9 @@ fn compare(
             .filter(|it| it.kind != SymbolKind::Section);
         let mut gone: BTreeSet<String> = symbols.map(|it| it.name.clone()).collect();
         let Some(file) = view.snapshot.find(&difference.path) else {
-            let lines = all_lines(&old.text);
-            let anchor = Anchor {
-                commit: old_commit.to_string(),
-                path: difference.path.clone(),
-                lines,
-                digest: digest_of(&old.text, lines),
-            };
-            answer.hits.push(Hit {
-                kind: HitKind::Target,
-                anchor,
-                name: None,
-                score: 0,
-                reason: "deleted".to_owned(),
-                hops: None,
-                data: None,
-            });
+            answer
+                .hits
+                .push(deleted(old_commit, &difference.path, &old.text));
             removed.append(&mut gone);
             continue;
         };
@@ -190,6 +177,29 @@ fn compare(
             .push(view.hit(HitKind::Target, &Place::whole(file), &new.text, reason));
         targets.push(Target::new(file, &new.extraction, names, is_whole));
     }
+    targets.push(removed_symbols(view, removed)?);
+    Ok(targets)
+}
+
+fn deleted(commit: ObjectId, path: &str, text: &str) -> Hit {
+    let lines = all_lines(text);
+    Hit {
+        kind: HitKind::Target,
+        anchor: Anchor {
+            commit: commit.to_string(),
+            path: path.to_owned(),
+            lines,
+            digest: digest_of(text, lines),
+        },
+        name: None,
+        score: 0,
+        reason: "deleted".to_owned(),
+        hops: None,
+        data: None,
+    }
+}
+
+fn removed_symbols(view: &View<'_>, removed: BTreeSet<String>) -> Result<Target, Error> {
     let mut names = BTreeSet::new();
     for name in removed {
         // Where another file defines the name, only a distinctive one says that its users meant the removed symbol.
@@ -197,12 +207,11 @@ fn compare(
             names.insert(name);
         }
     }
-    targets.push(Target {
+    Ok(Target {
         file: None,
         names,
         is_whole: false,
-    });
-    Ok(targets)
+    })
 }
 
 fn old_version(view: &View<'_>, difference: &Difference) -> Result<Version, Error> {

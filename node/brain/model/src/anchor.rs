@@ -1,0 +1,28 @@
+//! The place that an answer or a record names.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::extraction::Lines;
+
+/// A place in a repository.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Anchor {
+    /// The commit.
+    pub commit: String,
+    /// The file. A byte that is not UTF-8 is written as \xNN.
+    pub path: String,
+    /// The lines.
+    pub lines: Lines,
+    /// SHA-256 of these lines. Line ends and a byte-order mark do not count.
+    pub digest: String,
+}
+
+/// Prints `PATH:FIRST-LAST`, which a request takes as an anchor.
+impl fmt::Display for Anchor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}-{}", self.path, self.lines.first, self.lines.last)
+    }
+}
