@@ -133,10 +133,13 @@ impl Served {
             .propose_and_approve(&["brain", "--repository", repository, "--path", path]);
     }
 
-    fn follows_a_landing_on_a_full_disk_and_its_rollback(&self, first: &str) {
+    fn follows_a_landing_on_a_full_disk_and_its_rollback(&self, before: &str) {
         fs::write(self.folder.join("full"), "").expect("writable");
-        let (second, intent) = self.land("walrus-two.md");
-        assert_eq!(self.files_at(&second), ["walrus-one.md", "walrus-two.md"]);
+        let (third, intent) = self.land("walrus-three.md");
+        assert_eq!(
+            self.files_at(&third),
+            ["walrus-one.md", "walrus-three.md", "walrus-two.md"]
+        );
         eventually(
             "the answer names the failed checkpoint",
             STEP_TIMEOUT,
@@ -152,10 +155,10 @@ impl Served {
         self.organism.tool(&raise).assert_exit(0, &[]);
         self.organism.wait_until_stops_end("after the RED");
         eventually("the landing is undone", STEP_TIMEOUT, || {
-            self.organism.head().filter(|it| it == first)
+            self.organism.head().filter(|it| it == before)
         });
         eventually("the brain follows the rollback", STEP_TIMEOUT, || {
-            (self.seek("agent", &[]).json()["commit"] == first).then_some(())
+            (self.seek("agent", &[]).json()["commit"] == before).then_some(())
         });
         self.organism
             .propose_and_approve(&["reset", "--cause", "drill"]);
@@ -250,7 +253,6 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
         .seek("agent", &["--min-revision", "2"])
         .says(UNAVAILABLE, &["revision 1"]);
 
-    served.follows_a_landing_on_a_full_disk_and_its_rollback(&first);
     served.keeps_a_second_repository_apart();
     eventually("the note is in the backup", STEP_TIMEOUT, || {
         fs::read_dir(served.organism.path("backup/demo"))
@@ -260,15 +262,16 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
 
     brain.kill();
     served.seek("agent", &[]).says(UNAVAILABLE, &["--local"]);
-    let (third, _) = served.land("walrus-three.md");
+    let (second, _) = served.land("walrus-two.md");
     let mut brain = served.start();
     eventually("the restarted brain has the landing", STEP_TIMEOUT, || {
-        (served.seek("agent", &[]).json()["commit"] == third).then_some(())
+        (served.seek("agent", &[]).json()["commit"] == second).then_some(())
     });
     served
         .seek("agent", &["--min-revision", "1"])
-        .says(0, &["sleeps at noon", "walrus-three.md"]);
+        .says(0, &["sleeps at noon", "walrus-two.md"]);
 
+    served.follows_a_landing_on_a_full_disk_and_its_rollback(&second);
     served.organism.kill_all();
     eventually(
         "the brain is not ready without the nodes",

@@ -138,9 +138,8 @@ fn compare(
             .filter(|it| it.kind != SymbolKind::Section);
         let mut gone: BTreeSet<String> = symbols.map(|it| it.name.clone()).collect();
         let Some(file) = view.snapshot.find(&difference.path) else {
-            answer
-                .hits
-                .push(deleted(old_commit, &difference.path, &old.text));
+            let hit = deleted(old_commit, &difference.path, &old.text);
+            answer.hits.push(hit);
             removed.append(&mut gone);
             continue;
         };
