@@ -22,7 +22,8 @@ fn bench(project: &Project) -> Bench<'_> {
 fn shop() -> Project {
     let project = Project::new();
     let cart = "from price import net_price\ndef cart_total():\n    return net_price()\n";
-    let price = "def net_price():\n    return 1\n";
+    // The commit's id chooses the file of an impact, so each file uses the other.
+    let price = "from cart import cart_total\ndef net_price():\n    return 1 + cart_total()\n";
     let old = "def legacy_coupon():\n    pass\ndef still_named():\n    pass\n";
     project.commit(
         "Start the little shop",
