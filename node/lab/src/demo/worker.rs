@@ -30,8 +30,9 @@ const TEST: &str = r#"sh leap.sh 2000 && sh leap.sh 2024 || { echo "FAILED: 2000
 if sh leap.sh 1900; then echo "FAILED: 1900 is no leap year"; exit 1; fi
 echo "3 years passed"
 "#;
-/// Repairs only the tested year, until its packet has the reviewer's finding.
-const WORKER: &str = r#"if grep -q 'the year 2100' "$REDLATCH_PACKET"; then
+/// Repairs only the tested year, until its packet has the reviewer's finding. The brain may quote this script in the
+/// packet, but with escaped quotes.
+const WORKER: &str = r#"if grep -q '"change_requested"' "$REDLATCH_PACKET"; then
     echo '[ $(($1 % 4 == 0 && $1 % 100 != 0 || $1 % 400 == 0)) = 1 ]' > leap.sh
 else
     echo '[ $(($1 % 4 == 0 && $1 != 1900)) = 1 ]' > leap.sh
