@@ -1,5 +1,6 @@
 //! The brain's real runtime over simulated disks, and its callers. A snapshot has no content, and a record is a number.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use redlatch_brain::service::runtime::{Backend, Runtime};
 use redlatch_brain::service::schedule::{Access, Limits};
 use redlatch_link::world::{sleep, spawn};
 use redlatch_service::diagnostics::Diagnostics;
-use redlatch_service::store::{SimDisk, Store, StoreError, Table};
+use redlatch_service::store::{SimDisk, Store, Table};
 
 use super::Workload;
 use crate::history::BrainEvent;
@@ -23,7 +24,6 @@ const LIMITS: Limits = Limits {
     job_ms: 400,
 };
 const CALLERS: u64 = 4;
-const GENERATIONS: Table = Table("generations");
 
 /// The machine of the brain's service. It outlives the process.
 #[derive(Clone)]
@@ -57,21 +57,17 @@ impl Backend for BrainHost {
     }
 
     fn load(&self, name: &str) -> Result<Option<((), u64)>, String> {
-        let read = || {
-            let rows = self
-                .records
-                .open()?
-                .range(table(name), &[], None, usize::MAX)?;
-            Ok::<_, StoreError>((
-                rows,
-                self.checkpoints.open()?.get(GENERATIONS, name.as_bytes())?,
-            ))
+        let keys = |disk: &SimDisk| -> Result<BTreeSet<u64>, String> {
+            let rows = disk
+                .open()
+                .and_then(|it| it.range(table(name), &[], None, usize::MAX));
+            Ok(rows
+                .map_err(|it| it.to_string())?
+                .iter()
+                .map(|it| number(&it.0))
+                .collect())
         };
-        let (rows, saved) = read().map_err(|it| it.to_string())?;
-        let (records, saved) = (
-            rows.iter().map(|it| number(&it.0)).collect(),
-            saved.map(|it| number(&it)),
-        );
+        let (records, saved) = (keys(&self.records)?, keys(&self.checkpoints)?.pop_last());
         self.record(
             "brains loaded",
             BrainEvent::Loaded {
@@ -97,7 +93,7 @@ impl Backend for BrainHost {
         let saved = self
             .checkpoints
             .open()
-            .and_then(|it| it.put(GENERATIONS, name.as_bytes(), &generation.to_be_bytes()));
+            .and_then(|it| it.put(table(name), &generation.to_be_bytes(), &[]));
         self.load.count(if saved.is_ok() {
             "checkpoints"
         } else {
