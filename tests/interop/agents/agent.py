@@ -88,6 +88,10 @@ async def makes_a_guarded_call(agent: Agent) -> None:
     assert called["untrusted_data"]["output"].startswith("1 "), called
 
 
+def fast_forward(candidate: str) -> None:
+    subprocess.run(["git", "merge", "--quiet", "--ff-only", candidate], check=True)
+
+
 async def lands_a_proven_patch(agent: Agent) -> None:
     read = await agent.follow("north", {"task": "first.test"})
     path = read["untrusted_data"]["hits"][0]["anchor"]["path"]
@@ -99,7 +103,7 @@ async def lands_a_proven_patch(agent: Agent) -> None:
     applied = await agent.follow("apply", {"patch": patch, "message": "Exit with 0"})
     candidate = applied["untrusted_data"]["candidate"]["commit"]
     assert (await agent.follow("land", {"commit": candidate}))["state"] == "done"
-    subprocess.run(["git", "merge", "--quiet", "--ff-only", candidate], check=True)
+    fast_forward(candidate)
     notes = (await agent.follow("recall", {}))["untrusted_data"]["records"]
     assert [it["state"] for it in notes if it["text"] == "It always passes."] == ["stale"], notes
 

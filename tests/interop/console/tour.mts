@@ -289,7 +289,7 @@ async function lists() {
 }
 
 async function blocks() {
-  await approve((await tool("block ratify manual --path manual --path guide --check lint=true")).intent);
+  await approve((await tool("block ratify manual --path manual --path guide --check", "lint=echo ok")).intent);
   await page.goto(`${origin}/blocks`);
   await sees("#live", "demo: manual", "0 of 1");
   await page.reload();
