@@ -310,6 +310,13 @@ fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {
 
     let found = clone.json("agent", "brain seek is_leap");
     assert_eq!(found["hits"][0]["anchor"]["path"], "leap.py");
+    let mut north = command(&binary("redlatch"));
+    north
+        .current_dir(&clone.folder)
+        .arg("--dir")
+        .arg(&clone.organism);
+    Answer::of(north.args(["brain", "north", "is_leap"]))
+        .assert_exit(0, &["next: redlatch --dir "]);
     clone.run("brain --help").assert_exit(0, &[]);
     clone.run("brain seek").assert_exit(2, &[]);
 }

@@ -198,9 +198,8 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
         .concat()
     })?;
     if let (Some(next), output::Format::Table) = (&answer.next, common.output) {
-        output::note(
-            &common.repeat_dir(&format!("next: {}", show::command(next, &source.options()))),
-        );
+        let next = format!("next: {}", show::command(next, &source.options()));
+        output::note(&common.repeat_dir_in(&next, &["brain"]));
     }
     Ok(0)
 }

@@ -58,8 +58,8 @@ impl View<'_> {
         }
         if ranked.len() > limit {
             let text = format!(
-                "{} more not listed: raise the limit",
-                counted(ranked.len() - limit, "file")
+                "{} not listed: raise the limit",
+                counted(ranked.len() - limit, "more file")
             );
             answer.limits.push(Limit {
                 kind: LimitKind::Truncated,
