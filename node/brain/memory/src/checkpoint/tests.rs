@@ -33,6 +33,20 @@ pub(crate) fn kill_at(folder: &Path, step: &str) {
     assert_eq!(output.status.signal(), Some(9), "{step}: {output:?}");
 }
 
+/// Builds a library of `tests/preload` in `folder`.
+#[cfg(target_os = "linux")]
+fn preload(name: &str, folder: &Path) -> PathBuf {
+    let library = folder.join(format!("{name}.so"));
+    let source = format!(
+        "{}/../../../tests/preload/{name}.c",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let mut compiler = Command::new("cc");
+    compiler.args(["-shared", "-fPIC", &source, "-ldl", "-o"]);
+    assert!(compiler.arg(&library).status().unwrap().success());
+    library
+}
+
 fn state(folder: &Path) -> Option<(String, u64, u64)> {
     let latest = Checkpoints::new(folder).latest().unwrap()?;
     Some((
@@ -108,16 +122,9 @@ fn a_full_disk_fails_the_checkpoint_and_keeps_the_old_one() {
     }
     let root = tempfile::tempdir().unwrap();
     let (library, folder) = (
-        root.path().join("full_disk.so"),
+        preload("full_disk", root.path()),
         root.path().join("data/db"),
     );
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/preload/full_disk.c");
-    let mut compiler = Command::new("cc");
-    compiler
-        .args(["-shared", "-fPIC", "-o"])
-        .args([&library, &source])
-        .arg("-ldl");
-    assert!(compiler.status().unwrap().success());
     Checkpoints::new(&folder).write(b"old", 1, 10).unwrap();
     let mut full = again(&folder, "none");
     let Output { status, stdout, .. } = full
@@ -129,4 +136,37 @@ fn a_full_disk_fails_the_checkpoint_and_keeps_the_old_one() {
     assert!(status.success() && stdout.contains("1 passed"), "{stdout}");
     assert_eq!(state(&folder), Some(("old".to_owned(), 1, 10)));
     assert_eq!(names(&folder), ["1", CURRENT]);
+}
+
+/// A kill cannot show this, because the page cache outlives the process.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_checkpoint_and_its_name_are_synced_before_current_names_it() {
+    if let Some(folder) = suffering() {
+        return Checkpoints::new(&folder).write(b"new", 1, 10).unwrap();
+    }
+    let root = tempfile::tempdir().unwrap();
+    let (folder, log) = (root.path().canonicalize().unwrap(), root.path().join("log"));
+    let mut writer = again(&folder, "none");
+    writer.env("LD_PRELOAD", preload("count_sync", &folder));
+    assert!(
+        writer
+            .env("COUNT_SYNC_LOG", &log)
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    let partial = folder.join(PARTIAL);
+    let name = |line: &str| match Path::new(line.splitn(3, ' ').last().unwrap()) {
+        path if path == folder => "folder",
+        path if path == partial => PARTIAL,
+        path if path.starts_with(&partial) => "file",
+        _ => CURRENT,
+    };
+    let synced = Vec::from_iter(fs::read_to_string(log).unwrap().lines().map(name));
+    let expected = [
+        "file", PARTIAL, "file", PARTIAL, "folder", CURRENT, "folder",
+    ];
+    assert!(synced.ends_with(&expected), "{synced:?}");
 }
