@@ -310,13 +310,16 @@ fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {
 
     let found = clone.json("agent", "brain seek is_leap");
     assert_eq!(found["hits"][0]["anchor"]["path"], "leap.py");
-    let mut north = command(&binary("redlatch"));
-    north
-        .current_dir(&clone.folder)
-        .arg("--dir")
-        .arg(&clone.organism);
-    Answer::of(north.args(["brain", "north", "is_leap"]))
-        .assert_exit(0, &["next: redlatch --dir "]);
+    let with_dir = |words: &[&str]| {
+        let mut tool = command(&binary("redlatch"));
+        tool.current_dir(&clone.folder).arg("--dir");
+        Answer::of(tool.arg(&clone.organism).arg("brain").args(words))
+    };
+    with_dir(&["north", "is_leap"]).assert_exit(0, &["next: redlatch --dir "]);
+    with_dir(&["prove", "leap.py"]).assert_exit(0, &[]);
+    clone.git("diff --output=.git/fix.patch");
+    with_dir(&["apply", ".git/fix.patch", "-m", "Empty it"])
+        .assert_exit(0, &["next: redlatch --dir ", " land --commit "]);
     clone.run("brain --help").assert_exit(0, &[]);
     clone.run("brain seek").assert_exit(2, &[]);
 }

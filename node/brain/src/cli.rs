@@ -12,7 +12,7 @@ use clap::{Args, Parser, Subcommand};
 use redlatch_brain_graph::Repository;
 use redlatch_brain_memory::Organism;
 use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Request, Seek};
-use redlatch_client::{Client, Failure, environment};
+use redlatch_client::{Client, Failure, environment, escape};
 use redlatch_link::exit::ExitCode::{Error, Usage};
 use redlatch_link::{config, exit, text, world};
 use redlatch_terminal::{Common, Done, output};
@@ -197,9 +197,17 @@ fn run(source: &Source, common: &Common, command: Command) -> Done {
         ]
         .concat()
     })?;
-    if let (Some(next), output::Format::Table) = (&answer.next, common.output) {
-        let next = format!("next: {}", show::command(next, &source.options()));
-        output::note(&common.repeat_dir_in(&next, &["brain"]));
+    let candidate = answer
+        .candidate
+        .as_ref()
+        .and_then(|it| it.commit.as_deref());
+    let landing = candidate.map(|it| format!("redlatch land --commit {}", escape::value(it)));
+    let query = answer
+        .next
+        .as_ref()
+        .map(|it| show::command(it, &source.options()));
+    if let (Some(next), output::Format::Table) = (landing.or(query), common.output) {
+        output::note(&common.repeat_dir_in(&format!("next: {next}"), &["brain", "land"]));
     }
     Ok(0)
 }

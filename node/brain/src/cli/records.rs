@@ -375,8 +375,7 @@ fn candidate_lines(candidate: &Candidate) -> Vec<String> {
         ));
     }
     let commit = candidate.commit.as_deref().map(escape::value);
-    lines
-        .extend(commit.map(|it| format!("commit {it}\nland it with: redlatch land --commit {it}")));
+    lines.extend(commit.map(|it| format!("commit {it}")));
     lines
 }
 
