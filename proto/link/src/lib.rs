@@ -9,6 +9,7 @@
 //! - [`accuse`] reports two histories.
 //! - [`founding`] agrees to the beginning of a journal.
 //! - [`attestation`] reads what build systems sign, for agents and verifiers.
+//! - [`fetch_checks`] says how git checks a fetch.
 //! - `model` asks a language model, for verifiers and reviewers. It needs the feature `outside-http`.
 //! - [`prefix`] checks the resource prefixes that people type.
 //!
@@ -21,6 +22,7 @@
 
 pub mod accuse;
 pub mod attestation;
+pub mod fetch_checks;
 pub mod follow;
 pub mod founding;
 pub mod json;

@@ -40,3 +40,21 @@ pub fn output(git: &mut Command, input: &[u8]) -> String {
     let text = String::from_utf8(output.stdout).expect("git must print text");
     text.trim().to_owned()
 }
+
+/// Writes a first commit with flaws that old histories have: the mode `040000`, and a time zone of five digits. Its
+/// tree has one folder with this name, which holds the file `a`.
+pub fn flawed_commit(repository: &Path, folder: &str) -> String {
+    let write = |kind: &str, bytes: &[u8]| {
+        let arguments = ["hash-object", "-w", "--literally", "--stdin", "-t", kind];
+        output(command(repository).args(arguments), bytes)
+    };
+    let tree = |entry: &str, id: &str| {
+        let id = hex::decode(id).expect("git must print an id");
+        write("tree", &[entry.as_bytes(), b"\0", &id].concat())
+    };
+    let inner = tree("100644 a", &write("blob", b"old"));
+    let root = tree(&format!("040000 {folder}"), &inner);
+    let person = "test <test@localhost> 1300000000 +05300";
+    let commit = format!("tree {root}\nauthor {person}\ncommitter {person}\n\nold\n");
+    write("commit", commit.as_bytes())
+}

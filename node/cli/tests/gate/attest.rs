@@ -81,6 +81,20 @@ async fn a_run_is_signed_with_its_log_and_its_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_check_runs_on_a_history_whose_flaws_are_harmless() {
+    let bench = Bench::new().await;
+    let attest = |folder: &str| {
+        let old = redlatch_fakes::git::flawed_commit(&bench.at("clone"), folder);
+        let child = ["commit-tree", "-m", "new", "-p", &old, "HEAD^{tree}"];
+        let new = bench.git(&child).ok();
+        bench.git(&["branch", "-f", "flawed", new.trim()]).ok();
+        bench.attest("runner.toml", "flawed", "ls", &[])
+    };
+    attest("src").ok();
+    attest(".git").refused("hasDotgit");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cancelled_check_leaves_no_process_and_no_checkout() {
     let bench = Bench::new().await;
     let (temporary, started) = (bench.path("tmp"), bench.path("started"));

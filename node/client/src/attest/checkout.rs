@@ -13,6 +13,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use redlatch_link::exit::ExitCode;
+use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::file::{self, Access};
 
 use super::failed;
@@ -123,10 +124,7 @@ pub(crate) fn fetch(
             git = git.with(name, value);
         }
     }
-    let fetched = git.for_remote().success(&[
-        "-c",
-        "fetch.fsckObjects=true",
-        "fetch",
+    let fetched = git.for_remote().success(&checked_fetch(&[
         "-q",
         "--no-tags",
         "--no-recurse-submodules",
@@ -134,7 +132,7 @@ pub(crate) fn fetch(
         "--end-of-options",
         &source,
         &id_text,
-    ]);
+    ]));
     let completing_command = || Git::in_folder(folder.as_deref()?).completing_command();
     match fetched {
         Ok(output) => {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_gate::push::{CANDIDATES, LOG_BYTES_MAX};
+use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::file;
 use redlatch_link::world;
 use redlatch_types::{Digest, Name};
@@ -28,17 +29,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const LIST_BYTES_MAX: u64 = 32 << 20;
 /// How many commits are remembered as fetched for a list.
 const PREFETCHED_MAX: usize = 4_096;
-/// Flaws that old histories have, and that hide no content. Git refuses all others.
-const HARMLESS_FLAWS: [&str; 8] = [
-    "zeroPaddedFilemode",
-    "zeroPaddedDate",
-    "badTimezone",
-    "badDate",
-    "badEmail",
-    "missingEmail",
-    "missingSpaceBeforeDate",
-    "missingSpaceBeforeEmail",
-];
 
 /// All clones.
 pub(crate) struct Clones {
@@ -359,11 +349,7 @@ impl Repository {
         refspec: &str,
         within: Duration,
     ) -> Result<(), GitError> {
-        let ignored = HARMLESS_FLAWS.map(|it| format!("fetch.fsck.{it}=ignore"));
-        let mut arguments = vec!["-c", "fetch.fsckObjects=true"];
-        arguments.extend(ignored.iter().flat_map(|it| ["-c", it]));
-        arguments.extend([
-            "fetch",
+        let mut arguments = checked_fetch(&[
             "--quiet",
             "--update-shallow",
             "--no-tags",

@@ -13,6 +13,7 @@ use redlatch_gate::rules::binding::Move;
 use redlatch_gate::survey::Refs;
 use redlatch_gate::{GateError, Refused};
 use redlatch_link::exit::Failure;
+use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::{file, world};
 use redlatch_types::records::{
     FENCES, PullRequestV1, RollbackOrderV1, SovereignActionIntentV1, Text,
@@ -96,7 +97,6 @@ impl Store {
             // A redirect could take the token to another host.
             ("http.followRedirects", "false".to_owned()),
             ("credential.helper", String::new()),
-            ("fetch.fsckObjects", "true".to_owned()),
         ];
         let mut git = self
             .git
@@ -145,15 +145,14 @@ impl Store {
         if self.git.resolve(&id.to_string(), format).is_err() {
             // A ref keeps the next fetch small.
             let spec = format!("+{id}:refs/kept/{}", &id.to_string()[..1]);
-            self.remote(FETCH_TIMEOUT)?.run(&[
-                "fetch",
+            self.remote(FETCH_TIMEOUT)?.run(&checked_fetch(&[
                 "-q",
                 "--no-tags",
                 "--no-write-fetch-head",
                 "--end-of-options",
                 &self.api.config.url,
                 &spec,
-            ])?;
+            ]))?;
         }
         let content = self.git.commit(&id, format)?;
         Ok((id, content))

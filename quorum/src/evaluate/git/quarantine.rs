@@ -3,7 +3,7 @@
 //!
 //! Only refs of candidates and of named evidence are fetched, and the branch that a new branch has left.
 //! One fetch brings all refs of a landing. Git checks the
-//! packs (`fetch.fsckObjects`), and the evaluator hashes each object again. A lost clone is simply created again.
+//! packs ([`checked_fetch`]), and the evaluator hashes each object again. A lost clone is simply created again.
 //!
 //! A few processes of git stay ready to read refs and objects. So an evaluation of a known candidate starts no process,
 //! and an evaluation of a new one only fetches.
@@ -11,6 +11,7 @@
 use std::path::PathBuf;
 use std::sync::{MutexGuard, PoisonError};
 
+use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::file::{self, Access};
 use redlatch_types::Digest;
 use tokio::sync::Mutex;
@@ -34,7 +35,7 @@ const IDLE_MAX: usize = 32;
 /// The memory limit also applies to packs that git maps. Without the two pack settings, git maps whole packs.
 const CONFIGURATION: &str = "[safe]\n\tdirectory = *\n[core]\n\thooksPath = /dev/null\n\tfsmonitor = false\n\
     \tpackedGitWindowSize = 16m\n\tpackedGitLimit = 128m\n\
-    [fetch]\n\tfsckObjects = true\n\tunpackLimit = 1\n[gc]\n\tauto = 0\n[maintenance]\n\tauto = false\n\
+    [fetch]\n\tunpackLimit = 1\n[gc]\n\tauto = 0\n[maintenance]\n\tauto = false\n\
     [protocol]\n\tversion = 2\n[submodule]\n\trecurse = false\n";
 
 /// Settings of the clones.
@@ -217,8 +218,7 @@ impl Quarantine {
     }
 
     async fn fetch_specs(&self, git: &Git, refspecs: Vec<String>) -> Result<(), GitFault> {
-        let options = [
-            "fetch",
+        let mut arguments = checked_fetch(&[
             "--quiet",
             "--no-tags",
             "--no-write-fetch-head",
@@ -226,10 +226,8 @@ impl Quarantine {
             "--refmap=",
             "--",
             &self.config.source,
-        ];
-
-        let arguments = options.map(str::to_owned).into_iter().chain(refspecs);
-        let arguments: Vec<String> = arguments.collect();
+        ]);
+        arguments.extend(refspecs.iter().map(String::as_str));
         let git = Git {
             variables: self.host.variables()?,
             ..git.clone()

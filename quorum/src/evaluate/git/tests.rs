@@ -1,6 +1,7 @@
 //! Tests the evaluators `git` and `evidence` on real repositories in temporary folders.
 
 mod blocks;
+mod flaws;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -118,7 +119,7 @@ impl World {
     /// Records each start of git by the quarantine.
     fn record_starts(&self) {
         let git = r#"#!/bin/sh
-echo "$1" >>"${0%/*}/starts"
+(while [ "$1" = -c ]; do shift 2; done; echo "$1") >>"${0%/*}/starts"
 PATH=/usr/local/bin:/usr/bin:/bin
 exec git "$@"
 "#;

@@ -1,0 +1,25 @@
+//! The checks that git applies to the objects of a fetch, for every process that fetches a candidate.
+//!
+//! A first fetch brings the whole history, and old histories have flaws that git no longer writes. Those that are
+//! ignored here hide no content: they are in the author or committer line, or they spell a tree's mode `040000`.
+//! Git and the verifiers read a mode as a number. A gate with hooks still refuses these flaws in what is pushed to it.
+
+const SETTINGS: [&str; 9] = [
+    "fetch.fsckObjects=true",
+    "fetch.fsck.zeroPaddedFilemode=ignore",
+    "fetch.fsck.zeroPaddedDate=ignore",
+    "fetch.fsck.badTimezone=ignore",
+    "fetch.fsck.badDate=ignore",
+    "fetch.fsck.badEmail=ignore",
+    "fetch.fsck.missingEmail=ignore",
+    "fetch.fsck.missingSpaceBeforeDate=ignore",
+    "fetch.fsck.missingSpaceBeforeEmail=ignore",
+];
+
+/// Git's arguments for a checked `git fetch` with these options.
+pub fn checked_fetch<'a>(options: &[&'a str]) -> Vec<&'a str> {
+    let mut arguments = SETTINGS.map(|setting| ["-c", setting]).concat();
+    arguments.push("fetch");
+    arguments.extend(options);
+    arguments
+}
