@@ -602,13 +602,17 @@ impl Nodes {
         let start = |at| self.attempt(at, message.clone(), attempt_timeout, &ask);
         let mut attempts = self.attempts(deadline);
         let mut failure = CallError::Unavailable(NO_ANSWER_IN_TIME.to_owned());
+        let mut lacks_call = vec![false; self.0.peers.len()];
         while let Some((at, outcome)) = attempts.next(start).await {
             let leader = outcome.leader().and_then(|name| self.index(name));
+            lacks_call[at] = matches!(outcome, AttemptOutcome::UnknownCall(_));
             match outcome.read() {
                 Ok(answer) => {
                     self.prefer(at);
                     return Ok((&self.0.peers[at], answer));
                 }
+                // Every node has an earlier build, so a retry cannot help.
+                Err(unknown) if !lacks_call.contains(&false) => return Err(unknown),
                 Err(unreached @ (CallError::Unavailable(_) | CallError::NotTrusted(_))) => {
                     if !is_missing(&failure) {
                         failure = unreached;

@@ -328,6 +328,15 @@ async fn the_next_landing_succeeds_after_a_push_was_killed() {
     assert_eq!(bench.effect(next), "Done");
 }
 
+/// The gate holds the lock of its state meanwhile, so every push would wait too.
+#[tokio::test(flavor = "multi_thread")]
+async fn reconcile_does_not_wait_for_a_call_that_the_build_of_the_nodes_lacks() {
+    let bench = Bench::new().await;
+    assert!(bench.cluster.lock().gate_work.is_none());
+    bench.configure(|text| text.replace("deadline_ms = 5000", "deadline_ms = 3600000"));
+    assert!(bench.reconcile().ok().contains("\"open\":0"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gate_that_has_lost_a_claim_reports_only_a_landing_that_the_ref_shows() {
     let bench = Bench::new().await;

@@ -36,7 +36,7 @@ const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// Why an attempt failed, as far as it decides which node is asked next, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Failure {
-    /// No connection to the node.
+    /// No connection to the node, or its build lacks the call.
     Unreachable,
     /// The node is not the leader.
     NotLeader,
@@ -46,7 +46,7 @@ enum Failure {
 impl Failure {
     fn of<T>(outcome: &AttemptOutcome<T>) -> Failure {
         match outcome {
-            AttemptOutcome::NeverSent(_) => Failure::Unreachable,
+            AttemptOutcome::NeverSent(_) | AttemptOutcome::UnknownCall(_) => Failure::Unreachable,
             AttemptOutcome::NotLeader(..) => Failure::NotLeader,
             _ => Failure::Other,
         }

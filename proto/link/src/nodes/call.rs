@@ -22,6 +22,8 @@ pub(super) enum AttemptOutcome<T> {
     NotTrusted(NotTrusted),
     /// No byte of the request reached a node's service.
     NeverSent(String),
+    /// The node's build does not have this call. Nothing happened.
+    UnknownCall(String),
     /// The connection broke after the request was sent. The outcome is unknown.
     CutOff(String),
 }
@@ -41,6 +43,7 @@ impl<T> AttemptOutcome<T> {
             AttemptOutcome::Answer(answer) => Ok(answer),
             AttemptOutcome::NotLeader(_, text)
             | AttemptOutcome::NeverSent(text)
+            | AttemptOutcome::UnknownCall(text)
             | AttemptOutcome::CutOff(text) => Err(CallError::Unavailable(text)),
             AttemptOutcome::NotTrusted(reason) => Err(CallError::NotTrusted(reason)),
             AttemptOutcome::ServiceStatus(NoAnswer::Indeterminate, text) => {
@@ -94,8 +97,7 @@ fn classify_transport_status<T>(status: &Status) -> AttemptOutcome<T> {
         Code::Unauthenticated | Code::PermissionDenied => {
             AttemptOutcome::ServiceStatus(NoAnswer::Denied, text)
         }
-        // The node does not have this service.
-        Code::Unimplemented => AttemptOutcome::NeverSent(text),
+        Code::Unimplemented => AttemptOutcome::UnknownCall(text),
         _ => match transport::failed(status) {
             Failed::NotTrusted(reason) => AttemptOutcome::NotTrusted(reason),
             Failed::NeverConnected => AttemptOutcome::NeverSent(text),

@@ -68,7 +68,8 @@ impl Nodes {
                     text
                 }
                 AttemptOutcome::ServiceStatus(NoAnswer::Unavailable | NoAnswer::Limit, text)
-                | AttemptOutcome::NeverSent(text) => text,
+                | AttemptOutcome::NeverSent(text)
+                | AttemptOutcome::UnknownCall(text) => text,
                 AttemptOutcome::NotTrusted(reason) => reason.to_string(),
                 AttemptOutcome::ServiceStatus(kind, text) => {
                     return Err(error(kind, text, uncertain.or(unanswered(&attempts))));
