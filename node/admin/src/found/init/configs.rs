@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -18,6 +18,7 @@ use redlatch_link::transport::Tls;
 use redlatch_link::{Role, config, world};
 use redlatch_model::config::Listen;
 use redlatch_types::records::{GenesisV1, RosterV1};
+use tokio::net::TcpSocket;
 
 use super::runner;
 use super::{HostOf, Shape, keys, stops, verifiers};
@@ -354,34 +355,38 @@ impl Ports {
     }
 }
 
-/// Finds loopback addresses with free ports. All are bound at the same time, so they differ.
+/// Finds loopback addresses with free ports. They differ from each other, and from those of every call in the last
+/// minute, whose processes may not have started yet.
 ///
 /// # Errors
 /// [`Failure`] if there are too few free ports.
 pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, Failure> {
-    let listeners = bind_ports(count)?;
-    let addresses = listeners.iter().map(TcpListener::local_addr);
-    let addresses: std::io::Result<_> = addresses.collect();
-    addresses.map_err(|error| no_ports(&error))
-}
-
-/// Binds `count` random free ports.
-fn bind_ports(count: usize) -> Result<Vec<TcpListener>, Failure> {
     let mut rng = world::rng();
-    let mut listeners = Vec::with_capacity(count);
+    let mut addresses = Vec::with_capacity(count);
     let mut last = std::io::Error::from(ErrorKind::AddrInUse);
     for _ in 0..TRIES_MAX {
-        if listeners.len() == count {
-            return Ok(listeners);
+        if addresses.len() == count {
+            return Ok(addresses);
         }
         let offset = rng.next_u32() % u32::from(PORT_RANGE.end - PORT_RANGE.start);
         let port = PORT_RANGE.start + u16::try_from(offset).unwrap_or_default();
-        match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            Ok(listener) => listeners.push(listener),
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        match reserve(address) {
+            Ok(()) => addresses.push(address),
             Err(error) => last = error,
         }
     }
     Err(no_ports(&last))
+}
+
+/// Reserves a free address for a minute, also beyond the end of this process. It leaves a connection in the state
+/// `TIME_WAIT` there. That refuses the first socket below, and no listener, because listeners set `SO_REUSEADDR`.
+fn reserve(address: SocketAddr) -> std::io::Result<()> {
+    TcpSocket::new_v4()?.bind(address)?;
+    let listener = TcpListener::bind(address)?;
+    let _client = TcpStream::connect(address)?;
+    // The end that closes first gets that state.
+    listener.accept().map(drop)
 }
 
 fn no_ports(error: &std::io::Error) -> Failure {
@@ -397,15 +402,21 @@ mod tests {
 
     #[test]
     fn chooses_distinct_ports_below_the_outgoing_range() {
-        let listeners = bind_ports(22).expect("free ports");
-        let ports: std::collections::BTreeSet<u16> = listeners
-            .iter()
-            .map(|it| it.local_addr().expect("bound").port())
-            .collect();
+        let addresses = free_addresses(22).expect("free ports");
+        let ports: std::collections::BTreeSet<u16> =
+            addresses.iter().map(SocketAddr::port).collect();
         assert_eq!(ports.len(), 22);
         assert!(
             ports.iter().all(|port| PORT_RANGE.contains(port)),
             "{ports:?}"
         );
+    }
+
+    #[test]
+    fn a_chosen_port_is_free_for_its_process_and_not_for_another_organism() {
+        let address = free_addresses(1).expect("a free port")[0];
+        let again = reserve(address).map_err(|it| it.kind());
+        assert_eq!(again, Err(ErrorKind::AddrInUse));
+        TcpListener::bind(address).expect("a listener may use it");
     }
 }
