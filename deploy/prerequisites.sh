@@ -3,7 +3,7 @@
 # --chaos it also checks for the programs that inject faults. With --tests it checks for these too, and for Chromium,
 # git-lfs, curl, OpenSSH, pytest, npm and pdftotext, and jq and openssl for `make interop`.
 #
-# If nothing is missing, it prints nothing, changes nothing and exits with 0. If packages are missing, root
+# It also calls own-builds.sh. If nothing is missing, it prints nothing and exits with 0. If packages are missing, root
 # installs them with apt-get; other users get the command to run, and exit code 2. The script never installs Rust:
 # it names the version to install, and exits with 2.
 set -euo pipefail
@@ -114,6 +114,7 @@ if [ -n "$(missing_packages)" ]; then
     install_packages
 fi
 check_rust
+"$(dirname "${BASH_SOURCE[0]}")/own-builds.sh" "$REDLATCH_ROOT"
 if [ "$needs_tests" = true ] && [ "$(id -u)" -eq 0 ]; then
     # As root, sshd needs this folder. Only its service creates it.
     mkdir -p /run/sshd

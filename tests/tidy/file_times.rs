@@ -1,4 +1,4 @@
-//! Tests `deploy/file-times.sh`. A wrong time would make `.ci/run` test an earlier build.
+//! Tests `deploy/file-times.sh` and `deploy/own-builds.sh`. A fault in them would let the tests run another build.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -68,4 +68,25 @@ fn only_an_unchanged_file_of_the_last_build_gets_its_earlier_time() {
     set_time(&target.join("file-times"), earlier);
     script("restore");
     assert!(!has_earlier_time("same"));
+}
+
+#[test]
+fn another_checkout_builds_the_crates_of_this_repository_again() {
+    let target = tempfile::tempdir().expect("a folder");
+    let crates = ["redlatch-node-0a", "tokio-0b"];
+    let fingerprints = crates.map(|it| target.path().join("debug/.fingerprint").join(it));
+    let kept_for = |checkout: &str| {
+        for folder in &fingerprints {
+            fs::create_dir_all(folder).expect("writable");
+        }
+        let status = Command::new(redlatch_tests::repository().join("deploy/own-builds.sh"))
+            .arg(checkout)
+            .env("CARGO_TARGET_DIR", target.path())
+            .status();
+        assert!(status.expect("the script starts").success());
+        fingerprints.each_ref().map(|it| it.exists())
+    };
+    let kept = ["one", "one", "two", "one"].map(kept_for);
+    assert_eq!(kept.map(|[own, _]| own), [true, true, false, false]);
+    assert!(kept.iter().all(|[_, dependency]| *dependency));
 }
