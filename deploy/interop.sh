@@ -49,14 +49,23 @@ fi
 # The same selection as in deploy/test.sh, so that nothing is compiled twice.
 cargo build --workspace --exclude redlatch-sim --bins --tests
 export PATH="$CARGO_TARGET_DIR/debug:$programs/bin:$opentofu/bin:$PATH"
-passed=0 failed=0
-for test in tests/interop/*.sh; do
-    if "$test"; then
-        passed=$((passed + 1))
-    else
-        failed=$((failed + 1))
-        echo "interop: $test failed" >&2
-    fi
-done
+logs="$(mktemp -d)"
+trap 'rm -rf "$logs"' EXIT
+
+# Runs one test, and then prints its output in one piece.
+run() {
+    local log="$logs/$(basename "$1")" began=$SECONDS result=passed
+    "$1" >"$log" 2>&1 || result=failed
+    echo "interop: $1 $result after $((SECONDS - began)) s" | tee -a "$logs/results" >>"$log"
+    cat "$log"
+}
+
+# The tests often wait, so two run at a time.
+export -f run
+export logs
+tests=(tests/interop/*.sh)
+printf '%s\n' "${tests[@]}" | xargs -P 2 -n 1 bash -c 'run "$0"'
+passed="$(grep -c ' passed after ' "$logs/results" || true)"
+failed=$((${#tests[@]} - passed))
 echo "interop: $passed passed, $failed failed"
 [ "$failed" -eq 0 ]
