@@ -384,9 +384,12 @@ pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, Failure> {
 fn reserve(address: SocketAddr) -> std::io::Result<()> {
     TcpSocket::new_v4()?.bind(address)?;
     let listener = TcpListener::bind(address)?;
-    let _client = TcpStream::connect(address)?;
-    // The end that closes first gets that state.
-    listener.accept().map(drop)
+    // A new network namespace, such as that of a chaos run, has no loopback yet, and no other organism either.
+    if let Ok(_client) = TcpStream::connect(address) {
+        // The end that closes first gets that state.
+        drop(listener.accept()?);
+    }
+    Ok(())
 }
 
 fn no_ports(error: &std::io::Error) -> Failure {
