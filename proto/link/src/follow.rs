@@ -34,6 +34,7 @@ mod catch_up;
 mod compare;
 mod deferred;
 mod history;
+mod later;
 mod trust;
 
 use std::collections::BTreeMap;
@@ -490,7 +491,14 @@ impl Follower {
         let text = nodes
             .receipt_for(at, required_signers, receipt_wait)
             .await?;
-        self.check(leaf, &text)
+        let checked = self.check(leaf, &text);
+        if matches!(checked, Err(CallError::NotYet(_)))
+            && let Ok(receipt) = Receipt::parse(text.as_bytes())
+            && let Some(proven) = later::prove(&self.trust, nodes, &receipt).await
+        {
+            return self.check_leaf(leaf, &receipt, proven);
+        }
+        checked
     }
 
     /// Returns the event of a leaf, if this receipt proves it.
@@ -509,6 +517,16 @@ impl Follower {
             }
             Err(fault) => return Err(misbehaved(fault.to_string())),
         };
+        self.check_leaf(leaf, &receipt, proven)
+    }
+
+    /// Returns the proven event, if its receipt is for this leaf.
+    fn check_leaf(
+        &mut self,
+        leaf: &v1::JournalLeaf,
+        receipt: &Receipt,
+        proven: ProvenEvent,
+    ) -> Result<ProvenEvent, CallError> {
         if proven.index() != leaf.position {
             return Err(misbehaved("the receipt is for another leaf".to_owned()));
         }

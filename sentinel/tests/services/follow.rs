@@ -10,12 +10,14 @@ use redlatch_link::follow::{FollowedEvent, Follower, ReadPoint, SyncState, Trust
 use redlatch_link::transport::Dialer;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
+use redlatch_types::policy::Policy;
+use redlatch_types::receipt::Receipt;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
 use crate::cluster;
 use crate::parties::Parties;
-use crate::trust::joined;
+use crate::trust::{joined, replacement_of_nodes};
 use crate::world::journal::{Outbox, ROOT, World, reset, root_act, sealed_root_act};
 use crate::world::policy;
 
@@ -43,13 +45,17 @@ fn roster(change: RosterPayload) -> ActionPayload {
     ActionPayload::RosterChange(Box::new(change))
 }
 
+/// A follower with an empty disk.
+fn new_follower(parties: &Parties, policy: Policy) -> Follower {
+    let own = parties.identities.credentials(Role::Sentinel, "sentinel");
+    let trust = Trust::resume(policy, &parties.cluster.genesis(), None).unwrap();
+    Follower::new(&Dialer::new(own), &parties.nodes, trust, 0).unwrap()
+}
+
 impl Bench {
     async fn new() -> Bench {
         let parties = Parties::new().await;
-        let own = parties.identities.credentials(Role::Sentinel, "sentinel");
-        let genesis = parties.cluster.genesis();
-        let trust = Trust::resume(policy(genesis.scope()), &genesis, None).unwrap();
-        let follower = Follower::new(&Dialer::new(own), &parties.nodes, trust, 0).unwrap();
+        let follower = new_follower(&parties, policy(parties.scope()));
         // They are a majority of the first roster and of each later one.
         parties.cluster.set_signers(&[1, 2, 3]);
         let mut bench = Bench {
@@ -275,6 +281,34 @@ async fn a_roster_change_waits_for_the_proof_of_the_previous_one() {
     }
     bench.parties.cluster.lock().withheld.clear();
     assert!(bench.reaches(3).await, "both changes, in order");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_with_an_empty_disk_reads_old_leaves_under_a_proven_later_roster() {
+    let mut bench = Bench::new().await;
+    let cluster = bench.parties.cluster.clone();
+    let key = bench.last("quorum_key_activated");
+    // Nodes of every roster on the way sign the links, and the fourth witness is slow.
+    cluster.set_signers(&[3]);
+    cluster.lock().witnesses = 3;
+    let links = replacement_of_nodes().map(|it| cluster.change_roster(it, &[3, 2, 4, 5]));
+    cluster.set_signers(&[4, 5]);
+    let origin = cluster.lock().origin();
+    let usual = Policy::of(&origin, &cluster.genesis().roster).unwrap();
+    let mut reads_with = async |links: &[Receipt], policy: &Policy| {
+        cluster.lock().links = links.to_vec();
+        bench.follower = new_follower(&bench.parties, policy.clone());
+        bench.reads(key).await && bench.reaches(7).await
+    };
+    assert!(reads_with(&links, &usual).await);
+
+    let mut forged = links.clone();
+    forged[1] = cluster.lock().receipt(links[1].proof.index);
+    assert!(!reads_with(&forged, &usual).await, "only new nodes sign");
+    assert!(!reads_with(&links[..3], &usual).await, "n5 has not joined");
+    let strict = usual.to_string().replace("witnesses 3 ", "witnesses 4 ");
+    let strict = Policy::parse(strict.as_bytes()).unwrap();
+    assert!(!reads_with(&links, &strict).await, "one witness is missing");
 }
 
 #[tokio::test(flavor = "multi_thread")]

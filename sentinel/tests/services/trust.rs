@@ -35,16 +35,21 @@ fn change(world: &mut World, change: RosterPayload) -> Event {
 }
 
 /// Replaces the nodes n1, n2, n3 by n3, n4, n5 in single steps.
-fn replace_nodes_stepwise(world: &mut World) -> Vec<Event> {
-    let steps = [
+pub(crate) fn replacement_of_nodes() -> [RosterPayload; 6] {
+    [
         RosterPayload::Join(joined(4)),
         RosterPayload::Promote(NodeId(4)),
         RosterPayload::Remove(NodeId(1)),
         RosterPayload::Join(joined(5)),
         RosterPayload::Promote(NodeId(5)),
         RosterPayload::Remove(NodeId(2)),
-    ];
-    steps.into_iter().map(|step| change(world, step)).collect()
+    ]
+}
+
+fn replace_nodes_stepwise(world: &mut World) -> Vec<Event> {
+    replacement_of_nodes()
+        .map(|step| change(world, step))
+        .into()
 }
 
 fn genesis(world: &World) -> GenesisV1 {
