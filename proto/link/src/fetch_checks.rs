@@ -1,7 +1,7 @@
 //! The checks that git applies to the objects of a fetch, for every process that fetches a candidate.
 //!
 //! A first fetch brings the whole history, and old histories have flaws that git no longer writes. Those that are
-//! ignored here hide no content: they are in the author or committer line, or they spell a tree's mode `040000`.
+//! ignored here hide no content: they are in the author or committer line, or they are a zero before a file mode.
 //! Git and the verifiers read a mode as a number. A gate with hooks still refuses these flaws in what is pushed to it.
 
 const SETTINGS: [&str; 9] = [

@@ -52,6 +52,11 @@ fn new_follower(parties: &Parties, policy: Policy) -> Follower {
     Follower::new(&Dialer::new(own), &parties.nodes, trust, 0).unwrap()
 }
 
+fn with_four_witnesses(usual: &Policy) -> Policy {
+    let strict = usual.to_string().replace("witnesses 3 ", "witnesses 4 ");
+    Policy::parse(strict.as_bytes()).unwrap()
+}
+
 impl Bench {
     async fn new() -> Bench {
         let parties = Parties::new().await;
@@ -66,6 +71,13 @@ impl Bench {
         let key = bench.last("quorum_key_activated");
         assert_eq!(bench.round().await, Some(vec![key]), "it is in force");
         bench
+    }
+
+    /// The policy of the genesis, with its witnesses.
+    fn usual_policy(&self) -> Policy {
+        let cluster = &self.parties.cluster;
+        let origin = cluster.lock().origin();
+        Policy::of(&origin, &cluster.genesis().roster).unwrap()
     }
 
     fn world<R>(&self, with: impl FnOnce(&mut World) -> R) -> R {
@@ -293,8 +305,7 @@ async fn a_follower_with_an_empty_disk_reads_old_leaves_under_a_proven_later_ros
     cluster.lock().witnesses = 3;
     let links = replacement_of_nodes().map(|it| cluster.change_roster(it, &[3, 2, 4, 5]));
     cluster.set_signers(&[4, 5]);
-    let origin = cluster.lock().origin();
-    let usual = Policy::of(&origin, &cluster.genesis().roster).unwrap();
+    let usual = bench.usual_policy();
     let mut reads_with = async |links: &[Receipt], policy: &Policy| {
         cluster.lock().links = links.to_vec();
         bench.follower = new_follower(&bench.parties, policy.clone());
@@ -306,9 +317,45 @@ async fn a_follower_with_an_empty_disk_reads_old_leaves_under_a_proven_later_ros
     forged[1] = cluster.lock().receipt(links[1].proof.index);
     assert!(!reads_with(&forged, &usual).await, "only new nodes sign");
     assert!(!reads_with(&links[..3], &usual).await, "n5 has not joined");
-    let strict = usual.to_string().replace("witnesses 3 ", "witnesses 4 ");
-    let strict = Policy::parse(strict.as_bytes()).unwrap();
+    let strict = with_four_witnesses(&usual);
     assert!(!reads_with(&links, &strict).await, "one witness is missing");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_roster_with_the_same_keys_does_not_lower_a_configured_threshold() {
+    let mut bench = Bench::new().await;
+    let cluster = bench.parties.cluster.clone();
+    let key = bench.last("quorum_key_activated");
+    cluster.lock().witnesses = 4;
+    let link = cluster.change_roster(RosterPayload::Join(joined(4)), &[1, 2, 3]);
+    cluster.lock().links = vec![link];
+    let strict = with_four_witnesses(&bench.usual_policy());
+    for (witnesses, is_proven) in [(3, false), (4, true)] {
+        cluster.lock().witnesses = witnesses;
+        bench.follower = new_follower(&bench.parties, strict.clone());
+        assert_eq!(bench.reads(key).await, is_proven, "{witnesses} witnesses");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_roster_proves_no_leaf_after_a_change_that_was_hidden() {
+    let mut bench = Bench::new().await;
+    let cluster = bench.parties.cluster.clone();
+    cluster.set_signers(&[3]);
+    cluster.lock().witnesses = 4;
+    let links = replacement_of_nodes().map(|it| cluster.change_roster(it, &[3, 2, 4, 5]));
+    cluster.lock().links = links.to_vec();
+    cluster.set_signers(&[4, 5]);
+    let red = bench.red("one");
+    let genesis = bench.world(|world| world.events[0].clone());
+    for link in &links {
+        (1..=5).for_each(|node| cluster.replace_leaf(node, link.proof.index, &genesis));
+    }
+    assert!(!bench.reads(red).await);
+    cluster.lock().false_leaves.clear();
+    bench.follower.reread(0);
+    assert!(bench.reads(red).await);
+    assert_eq!(bench.roster_epoch(), 7);
 }
 
 #[tokio::test(flavor = "multi_thread")]

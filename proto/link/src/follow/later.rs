@@ -6,9 +6,11 @@
 //!
 //! Nodes issue a receipt for their present head only. A reader with an empty disk, or one that was away, is still at an
 //! earlier roster, whose nodes and witnesses may have been replaced since. It will trust each later roster once it has
-//! read that far, so it may trust that roster's receipts now.
+//! read that far, so it may trust that roster's receipts now, for the leaves up to the next change of the roster.
 
+use redlatch_types::Canonical;
 use redlatch_types::chain::TrustedRoster;
+use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::receipt::Receipt;
@@ -21,21 +23,31 @@ pub(super) async fn prove(trust: &Trust, nodes: &Nodes, receipt: &Receipt) -> Op
     let (own_policy, in_force) = (trust.policy(), trust.in_force());
     let (origin, roster) = (*own_policy.origin(), in_force.roster.clone());
     let mut trusted = TrustedRoster::of_roster(origin, roster, in_force.root_in_force()).ok()?;
-    let mut is_past_own_policy = false;
+    let mut has_reached_own_policy = false;
     loop {
         let next = trusted.roster().roster_epoch.next();
         let link = nodes.roster_link(next, CALL_DEADLINE).await.ok()?;
         let link = Receipt::parse(link.as_bytes()).ok()?;
-        // A configured policy may demand more than its roster does, and may be that of a later roster.
+        // The reader has passed this change without applying it. A node may have hidden it, so it must read again.
+        if link.proof.index < receipt.proof.index {
+            return None;
+        }
+        // A configured policy may be that of a later roster, and may demand more than the usual thresholds. It then
+        // judges everything that its keys sign, except an act of the root.
         if own_policy.has_keys_of(trusted.roster()) {
-            trust.prove(&link).ok()?;
-            is_past_own_policy = true;
+            has_reached_own_policy = true;
+            if !matches!(Event::from_canonical(&link.leaf), Ok(Event::RootActed(..))) {
+                trust.prove(&link).ok()?;
+            }
         }
         trusted = trusted.follow(&link, RequiredSigners::Quorum).ok()?;
         if *trusted.policy().origin() != origin {
             return None;
         }
-        if is_past_own_policy && let Ok(proven) = ProvenEvent::of(receipt, trusted.policy()) {
+        if has_reached_own_policy
+            && !own_policy.has_keys_of(trusted.roster())
+            && let Ok(proven) = ProvenEvent::of(receipt, trusted.policy())
+        {
             return Some(proven);
         }
     }

@@ -380,7 +380,8 @@ pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, Failure> {
 }
 
 /// Reserves a free address for a minute, also beyond the end of this process. It leaves a connection in the state
-/// `TIME_WAIT` there. That refuses the first socket below, and no listener, because listeners set `SO_REUSEADDR`.
+/// `TIME_WAIT` there. Then only a socket with `SO_REUSEADDR` can bind the address. Listeners have that option, and the
+/// probe in the first line does not.
 fn reserve(address: SocketAddr) -> std::io::Result<()> {
     TcpSocket::new_v4()?.bind(address)?;
     let listener = TcpListener::bind(address)?;
