@@ -446,6 +446,31 @@ fn a_new_branch_lands_although_the_branch_that_it_has_left_moves() {
 }
 
 #[test]
+fn the_log_of_a_check_stays_readable_after_the_gate_has_archived_it() {
+    let (organism, clone) = checked_organism("old-logs", &[]);
+    let _runner = Runner::start(&organism, "runner", "runner");
+    let checked = clone.commit("old.test", "echo an old log\n");
+    clone.run("land").assert_exit(0, &[]);
+    let (bare, blob) = (organism.bare(), clone.landed("main:old.test"));
+    for number in 0..100 {
+        let name = format!("refs/redlatch/log/{number:064}");
+        std::fs::write(bare.join(name), &blob).expect("writable");
+    }
+
+    let _watch = organism.watch();
+    eventually("no log has a ref of its own", STEP_TIMEOUT, || {
+        let refs = git(&bare, &["for-each-ref", "refs/redlatch/log/"]);
+        refs.is_empty().then_some(())
+    });
+    clone.commit("new.test", "echo a new log\n");
+    clone.run("land").assert_exit(0, &[]);
+    clone.run("check log").assert_exit(0, &["a new log"]);
+    let old = clone.run(&format!("check log --commit {checked}"));
+    old.assert_exit(0, &["an old log"]);
+    assert!(!old.out.contains("a new log"), "{old:#?}");
+}
+
+#[test]
 fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() {
     let (mut organism, clone) = checked_organism("outages", &["second"]);
     let commit = commit_held_test(&organism, &clone, "a");

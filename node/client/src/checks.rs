@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::clone::{self, Remote};
 use crate::escape;
 use crate::failure::{Failure, usage};
-use crate::git::{Git, GitError, ObjectId};
+use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::progress::Reporter;
 
 /// How many lines of a log a failure shows.
@@ -23,6 +23,9 @@ const END_LINES: usize = 30;
 const LINE_CHARS_MAX: usize = 300;
 /// How long git may take to print a log that it has.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The refs of the commits into which `gate watch` moves logs.
+pub const LOG_ARCHIVES: &str = "refs/redlatch/logs/";
 
 /// Which commit's checks to look at.
 #[derive(Clone, Debug)]
@@ -153,6 +156,11 @@ pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
     Some(signed.record().clone())
 }
 
+/// The ref of the archive for this log. The log's file in that commit is named by the digest.
+pub fn log_archive(digest: &Digest) -> String {
+    format!("{LOG_ARCHIVES}{:02x}", digest.0[0])
+}
+
 /// Fetches a log from a gated repository, and checks it against its digest. `git` knows the names of remotes.
 pub(crate) async fn read_log(
     git: &Git,
@@ -160,17 +168,20 @@ pub(crate) async fn read_log(
     digest: &Digest,
 ) -> Result<Vec<u8>, Failure> {
     let unusable = |what: &str| Failure::new(ExitCode::Error, format!("the log {digest} {what}"));
-    let reference = format!("{LOGS}{digest}");
-    let listed = git
-        .for_remote()
-        .line(&["ls-remote", "--end-of-options", address, &reference])?;
-    let id = listed
-        .split('\t')
-        .next()
-        .and_then(|it| hex::decode(it).ok());
-    let (id, format) = id.and_then(|it| ObjectId::of_bytes(&it)).ok_or_else(|| {
+    let missing = || {
         unusable("is not in the repository").hint("redlatch check show lists the logs of a commit")
-    })?;
+    };
+    let (own_ref, archive) = (format!("{LOGS}{digest}"), log_archive(digest));
+    let list = ["ls-remote", "--end-of-options", address, &own_ref, &archive];
+    let refs = listed_refs(&git.for_remote().run(&list)?);
+    let (id, path) = match refs.get(&own_ref) {
+        Some(blob) => (blob, String::new()),
+        None => (
+            refs.get(&archive).ok_or_else(missing)?,
+            format!(":{digest}"),
+        ),
+    };
+    let (id, format) = ObjectId::of_bytes(id).ok_or_else(missing)?;
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let own = Git::init(folder.path(), format)?;
     let url = clone::url(git, address);
@@ -181,9 +192,11 @@ pub(crate) async fn read_log(
         url
     };
     checkout::fetch(folder.path(), &url, &id, &Reporter::default())?;
+    let name = format!("{id}{path}");
+    own.run(&["cat-file", "-e", &name]).map_err(|_| missing())?;
     let (bytes, _) = own
         .run_limited(
-            &["cat-file", "blob", &id.to_string()],
+            &["cat-file", "blob", &name],
             LOG_BYTES_MAX + 1,
             READ_TIMEOUT,
         )

@@ -21,7 +21,6 @@ use http::Uri;
 use maud::{Markup, html};
 use redlatch_client::Failure;
 use redlatch_client::git::ObjectFormat;
-use redlatch_gate::push::LOGS;
 use redlatch_types::{Digest, Name};
 
 use crate::html::{listing, loader};
@@ -43,7 +42,7 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
     if part == "log" {
         let format = ObjectFormat::of_name(&query.require::<String>("format")?)?;
         let repository = Repository::of(context, &query.require("repository")?, format)?;
-        let log = repository.stored(LOGS, &query.require("digest")?).await;
+        let log = repository.log(&query.require("digest")?).await;
         let log = log.map_err(|it| {
             it.hint("only a runner service stores its logs, and only in the gated repository")
         })?;

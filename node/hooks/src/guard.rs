@@ -23,10 +23,10 @@ use redlatch_types::records::LandPayload;
 use tokio::signal::unix::Signal;
 
 use super::config::LoadedGate;
-use super::forge;
 use super::probe::{Fault, probe};
 use super::repository::Repository;
 use super::sentinel::Sentinel;
+use super::{forge, logs};
 
 const IS_ASKED: GaugeName = GaugeName::new("redlatch_gate_is_asked");
 const MOVED: GaugeName = GaugeName::new("redlatch_gate_moved_refs_count");
@@ -88,6 +88,7 @@ impl Guard {
                 self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref())
                     .await;
             }
+            archive_logs(repository).await;
             let _ = world::timeout(PROBE_INTERVAL, hangup.recv()).await;
         }
     }
@@ -155,6 +156,21 @@ impl Guard {
             ));
         }
         self.report_error = report_error;
+    }
+}
+
+/// Runs on a thread of its own, so that thousands of logs delay no rollback.
+async fn archive_logs(repository: &Path) {
+    let folder = repository.to_owned();
+    let archived = world::blocking(move || match Repository::open(&folder) {
+        Ok(repository) => logs::archive(&repository, &repository.refs()?),
+        // The probe reports this.
+        Err(_) => Ok(()),
+    });
+    if let Err(error) = archived.await {
+        note(&format!(
+            "redlatch: cannot archive the logs of checks yet: {error}"
+        ));
     }
 }
 

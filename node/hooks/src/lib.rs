@@ -29,6 +29,7 @@ mod guard;
 mod hooks;
 mod install;
 mod installed;
+mod logs;
 mod pass;
 mod probe;
 mod pusher;

@@ -208,19 +208,31 @@ impl Repository {
         reason: &str,
     ) -> Result<(), GateError> {
         let (old, new) = (hex::encode(old), hex::encode(new));
+        let change: &[&str] = if new.is_empty() {
+            &["-d", reference, &old]
+        } else {
+            &[reference, &new, &old]
+        };
+        self.write(
+            &[&["update-ref", "--no-deref", "-m", reason], change].concat(),
+            "",
+        )
+    }
+
+    /// Runs a command of git that writes files. They get the same access rights as the repository's other files.
+    pub(crate) fn write(&self, arguments: &[&str], input: &str) -> Result<(), GateError> {
         let mode = format!("core.sharedRepository=0{:o}", self.file_mode()?);
         let own: &[&str] = if self.is_shared()? {
             &[]
         } else {
             &["-c", &mode]
         };
-        let change: &[&str] = if new.is_empty() {
-            &["-d", reference, &old]
-        } else {
-            &[reference, &new, &old]
-        };
-        self.git
-            .run(&[own, &["update-ref", "--no-deref", "-m", reason], change].concat())?;
+        let arguments = [own, arguments].concat();
+        // A rollback must not need a temporary file.
+        match input.is_empty() {
+            true => self.git.run(&arguments),
+            false => self.git.run_with_input(&arguments, input.as_bytes()),
+        }?;
         Ok(())
     }
 

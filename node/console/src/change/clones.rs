@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_client::checks::log_archive;
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_gate::push::{CANDIDATES, LOG_BYTES_MAX};
+use redlatch_gate::push::{CANDIDATES, LOG_BYTES_MAX, LOGS};
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::file;
 use redlatch_link::world;
@@ -247,15 +248,36 @@ impl Repository {
         }
     }
 
-    /// A log or a file of evidence. The gate keeps each under a ref that ends with its digest.
+    /// A file of evidence, or a log that is in no archive yet. The gate keeps each under a ref that ends with its digest.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not give the file with this digest.
     pub(crate) async fn stored(&self, prefix: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
-        let name = format!("{prefix}{digest}");
+        let reference = format!("{prefix}{digest}");
+        self.file(&reference, &reference, digest).await
+    }
+
+    /// The log of a check.
+    ///
+    /// # Errors
+    /// As [`Repository::stored`].
+    pub(crate) async fn log(&self, digest: &Digest) -> Result<Vec<u8>, Failure> {
+        let failure = match self.stored(LOGS, digest).await {
+            Ok(log) => return Ok(log),
+            Err(failure) => failure,
+        };
+        let archive = log_archive(digest);
+        let archived = self
+            .file(&archive, &format!("{archive}:{digest}"), digest)
+            .await;
+        archived.map_err(|_| failure)
+    }
+
+    /// The content that git knows by `name`. Fetches `reference` if that content is not here.
+    async fn file(&self, reference: &str, name: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let read = async || {
             let (content, _) = self
-                .read(&["cat-file", "blob", &name], LOG_BYTES_MAX)
+                .read(&["cat-file", "blob", name], LOG_BYTES_MAX)
                 .await
                 .ok()?;
             (Digest::of(&content) == *digest).then_some(content)
@@ -264,7 +286,7 @@ impl Repository {
             return Ok(content);
         }
         self.create().await?;
-        self.fetch(&[], &format!("+{name}:{name}"), FETCH_WAIT)
+        self.fetch(&[], &format!("+{reference}:{reference}"), FETCH_WAIT)
             .await?;
         read().await.ok_or_else(|| {
             Failure::new(

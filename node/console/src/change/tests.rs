@@ -10,6 +10,8 @@ use tempfile::TempDir;
 
 use super::clones::Clones;
 use super::view::Change;
+use redlatch_gate::push::LOGS;
+
 use super::*;
 
 /// A repository with one commit, and a console that knows it.
@@ -341,4 +343,23 @@ async fn shows_only_the_log_with_the_signed_digest() {
             .with("digest", digest);
         assert_eq!(load(&source.context, "log", &query).await.is_ok(), is_shown);
     }
+}
+
+#[tokio::test]
+async fn shows_a_log_from_its_archive() {
+    let mut source = Source::new("sha256");
+    let digest = Digest::of(b"an old log\n");
+    source.commit("logs", &[(&digest.to_string(), "an old log\n")]);
+    let query = source
+        .range
+        .query()
+        .with("format", "sha256")
+        .with("digest", digest);
+    assert!(load(&source.context, "log", &query).await.is_err());
+    source.git(&[
+        "update-ref",
+        &redlatch_client::checks::log_archive(&digest),
+        "HEAD",
+    ]);
+    assert!(load(&source.context, "log", &query).await.is_ok());
 }
