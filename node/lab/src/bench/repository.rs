@@ -77,6 +77,7 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
         ]
     };
     if arguments.landings > 0 {
+        let _watch = project.watch()?;
         for number in 1..=arguments.landings {
             project.land().await?;
             if number % LANDINGS_PER_DAY == 0 {

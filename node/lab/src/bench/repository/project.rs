@@ -6,13 +6,14 @@ use std::time::Duration;
 use redlatch_admin::found::init::Shape;
 use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
+use redlatch_gate::push::{CANDIDATES, EVIDENCE, LOGS};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use redlatch_types::records::{CheckV1, GateReceiptV1, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Envelope, Name};
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 
 use crate::bench::decide::candidate::{commit_file, redlatch, run};
 use crate::bench::log;
@@ -134,15 +135,27 @@ impl Project {
         Err(failed("the runner's log does not show the check"))
     }
 
-    /// Removes the candidates and evidence of the day before, as `gate watch` does after 24 hours.
+    /// Starts `gate watch`, which archives the logs of checks. It ends on drop.
+    pub(super) fn watch(&self) -> Result<Child, Failure> {
+        let folder = self.organism.folder();
+        let mut watch = redlatch(folder, &["gate", "watch", "--repo"])?;
+        watch.arg(gated(folder)).spawn().map_err(failed)
+    }
+
+    /// Removes the candidates and evidence of the day before, as `gate watch` does after 24 hours. Adds a log for each
+    /// landing of this day, with the content of its receipt.
     pub(super) fn end_day(&mut self) -> Result<(), Failure> {
         let git = Git::of_directory(&gated(self.organism.folder()));
-        git.run_with_input(&["update-ref", "--stdin"], &self.old_refs)?;
+        let change = |commands: &[u8]| git.run_with_input(&["update-ref", "--stdin"], commands);
+        change(&self.old_refs)?;
         self.old_refs = git.run(&[
             "for-each-ref",
             "--format=delete %(refname)",
-            "refs/redlatch/",
+            CANDIDATES,
+            EVIDENCE,
         ])?;
+        let add_log = format!("--format=update {LOGS}%(refname:lstrip=3) %(objectname)");
+        change(&git.run(&["for-each-ref", &add_log, EVIDENCE])?)?;
         // Git's own commands would pack the clone from time to time.
         Git::in_folder(&self.clone).run(&[
             "-c",
