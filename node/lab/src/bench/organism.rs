@@ -18,7 +18,8 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::waiting::waiting_for;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::{Common, Done, output};
-use rustix::process::Signal;
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, getpriority_process, setpriority_process};
 use tempfile::TempDir;
 
 /// Timeout for a process to become ready, and for the verifiers to create their key.
@@ -151,6 +152,20 @@ impl Organism {
         self.signal(names, Signal::CONT);
     }
 
+    /// Lowers the priority of processes, until they are started again.
+    ///
+    /// # Errors
+    /// [`Failure`] if a process has ended.
+    pub(super) fn lower_priority(&self, names: &[&str], steps: i32) -> Result<(), Failure> {
+        let lower = |it: &Process| lower_priority(it.child.pid(), steps);
+        self.named(names).try_for_each(lower).map_err(|error| {
+            Failure::new(
+                ExitCode::Error,
+                format!("cannot lower the priority of a process: {error}"),
+            )
+        })
+    }
+
     fn signal(&self, names: &[&str], signal: Signal) {
         for process in self.named(names) {
             process.child.signal(signal);
@@ -270,6 +285,24 @@ fn disk_bytes(path: &Path) -> u64 {
     metadata.blocks() * 512 + below
 }
 
+/// Gives all threads of a process a niceness that is `steps` above this thread's. Linux keeps a niceness for each
+/// thread, and a new thread gets that of its creator.
+fn lower_priority(pid: u32, steps: i32) -> std::io::Result<()> {
+    let niceness = getpriority_process(None)? + steps;
+    for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+        let id = thread?.file_name().to_string_lossy().parse().ok();
+        match id
+            .and_then(Pid::from_raw)
+            .map(|it| setpriority_process(Some(it), niceness))
+        {
+            // The thread has ended meanwhile.
+            None | Some(Err(Errno::SRCH)) => {}
+            Some(result) => result?,
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -285,5 +318,22 @@ mod tests {
     fn measures_this_process() {
         assert!(resident_bytes(std::process::id()) > 0);
         assert_eq!(resident_bytes(0), 0);
+    }
+
+    #[test]
+    fn lowers_the_priority_of_another_process_only() {
+        let own = getpriority_process(None).expect("a niceness");
+        let mut cat = std::process::Command::new("cat");
+        let mut child = cat
+            .stdin(std::process::Stdio::piped())
+            .spawn()
+            .expect("a process");
+        lower_priority(child.id(), 3).expect("allowed");
+        let lowered = getpriority_process(Some(Pid::from_child(&child)));
+        child.wait().expect("it ends with its input");
+        assert_eq!(
+            (lowered, getpriority_process(None)),
+            (Ok((own + 3).min(19)), Ok(own))
+        );
     }
 }

@@ -28,8 +28,13 @@ const REDS_PER_SECOND: f64 = 7.0;
 /// Seconds that the clients of the load get to connect.
 const LOAD_START_S: u32 = 3;
 
+/// The processes that yield the processor to sentinel and actuator, and by how many steps of niceness. Ten steps give
+/// about the ratio that `CPUWeight` has in the systemd units.
+const YIELDING: [&str; 7] = ["n1", "n2", "n3", "v1", "v2", "v3", "v4"];
+const YIELDING_NICENESS: i32 = 10;
+
 /// Niceness of the clients that saturate the journal. Real clients have processors of their own.
-const LOAD_NICENESS: i32 = 10;
+const LOAD_NICENESS: i32 = 19;
 
 /// The log records of a RED's steps, each with the field that has the RED's number.
 const SIGNED: (&str, &str) = ("RED raised by a signed order", "outbox_epoch");
@@ -47,6 +52,7 @@ struct Stops {
 }
 
 pub(super) async fn rows(organism: &Organism, own: &Common) -> Result<Vec<ComparedRow>, Failure> {
+    organism.lower_priority(&YIELDING, YIELDING_NICENESS)?;
     let load = Load {
         rate: Some(REDS_PER_SECOND),
         ..closed_loop(8)
