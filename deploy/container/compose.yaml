@@ -47,7 +47,10 @@ services:
     volumes: ["./organism/v4/etc:/etc/redlatch", "./organism/v4/data:/var/lib/redlatch"]
   sentinel:
     <<: *seat
+    # A stop comes before the other seats of this machine. The default is 1024.
+    cpu_shares: 10240
     volumes: ["./organism/sentinel/etc:/etc/redlatch", "./organism/sentinel/data:/var/lib/redlatch"]
   actuator:
     <<: *seat
+    cpu_shares: 10240
     volumes: ["./organism/actuator/etc:/etc/redlatch", "./organism/actuator/data:/var/lib/redlatch"]

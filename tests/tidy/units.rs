@@ -41,6 +41,10 @@ const SANDBOX: &str =
 const GROUPS: [&str; 3] = ["@system-service", "@privileged", "@resources"];
 /// Line for units that write to a repository: other accounts must still be able to read its refs.
 const READABLE_FILES: &str = "UMask=0022";
+/// Line that such a unit must not have: git sets the setgid bit on each new folder of the repository.
+const NO_SETGID: &str = "RestrictSUIDSGID=yes";
+/// Line for the processes of the stop path. The benchmark measures stops with this weight.
+const FIRST_ON_A_CORE: &str = "CPUWeight=1000";
 
 /// The folder for roster changes, if a unit does not use the one in the configuration.
 const OWN_STATE: &str = "REDLATCH_STATE=";
@@ -54,6 +58,9 @@ fn lines_for_binary(unit: &str, binary: &str) -> Vec<&'static str> {
     }
     if ["redlatch-verifier", "redlatch-brain"].contains(&binary) {
         lines.push(SANDBOX);
+    }
+    if ["redlatch-sentinel", "redlatch-actuator"].contains(&binary) {
+        lines.push(FIRST_ON_A_CORE);
     }
     if values(unit, "ReadWritePaths")
         .iter()
@@ -132,6 +139,11 @@ fn unit_mismatches(
         if !has(line) {
             report(format!("lacks the line {line}"));
         }
+    }
+    if has(READABLE_FILES) && has(NO_SETGID) {
+        report(format!(
+            "has the line {NO_SETGID}, so git cannot create folders"
+        ));
     }
     for group in unknown_groups(unit) {
         report(format!("names {group}, which systemd 252 does not know"));
@@ -355,6 +367,10 @@ mod bad_examples {
             ("LimitCORE=0", "LimitCORE=infinity"),
             ("TimeoutStartSec=infinity", "TimeoutStartSec=90"),
             ("Type=notify\n", "Type=notify\nSystemCallFilter=@sandbox\n"),
+            (
+                "Type=notify\n",
+                "Type=notify\nUMask=0022\nRestrictSUIDSGID=yes\n",
+            ),
             ("/usr/bin/one", "/usr/bin/two"),
             ("one.toml", "two.toml"),
             ("=/etc/one.key", "=/etc/two.key"),

@@ -159,7 +159,7 @@ impl Guard {
     }
 }
 
-/// Runs on a thread of its own, so that thousands of logs delay no rollback.
+/// Runs on a thread of its own, so that the rounds of rollbacks go on meanwhile.
 async fn archive_logs(repository: &Path) {
     let folder = repository.to_owned();
     let archived = world::blocking(move || match Repository::open(&folder) {

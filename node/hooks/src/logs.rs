@@ -5,7 +5,8 @@
 //!   refs/redlatch/log/ab12…  ──▶  the file ab12… in the commit refs/redlatch/logs/ab
 //! ```
 //!
-//! A log's ref is deleted only after its archive has it, so a reader always finds one of the two.
+//! One transaction replaces an archive and deletes the refs of its new logs, so a reader always finds one of the two.
+//! An archive has no parent, so a failed attempt leaves the same objects each time.
 
 use std::collections::BTreeMap;
 
@@ -20,41 +21,80 @@ use super::repository::Repository;
 /// Fewer logs keep their own refs.
 const LOGS_MIN: usize = 100;
 
-/// The rest of an archive's commit header. Git's search for new objects does not walk commits as old as this.
-const COMMITTER: &str = "committer redlatch <redlatch@localhost> 0 +0000\ndata 0\n";
+/// The author of each archive. Git's search for new objects does not walk commits as old as this.
+const AUTHOR: &str = "redlatch <redlatch@localhost> 0 +0000";
 
-/// Archives the logs among `refs`, if there are enough of them.
+/// The blob id of each log, by its digest.
+type Blobs = BTreeMap<String, String>;
+
+/// Archives the logs among `refs`, if there are enough of them. Each archive has its own short transaction, because a
+/// landing or a rollback may need the same lock.
 ///
 /// # Errors
-/// [`GateError`] if git fails, or if another process has changed an archive since `refs` was read. No log is lost.
+/// [`GateError`] of the first archive that git cannot write, or that has changed since `refs` was read. Its logs keep
+/// their refs, and the other archives are written.
 pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateError> {
-    let logs = refs.iter().filter_map(|(name, blob)| {
-        let digest: Digest = name.strip_prefix(LOGS)?.parse().ok()?;
-        Some((digest, hex::encode(blob)))
-    });
-    let logs: Vec<(Digest, String)> = logs.collect();
-    if logs.len() < LOGS_MIN {
+    let mut archives: BTreeMap<String, Blobs> = BTreeMap::new();
+    for (name, blob) in refs {
+        if let Some(digest) = name
+            .strip_prefix(LOGS)
+            .and_then(|it| it.parse::<Digest>().ok())
+        {
+            let blobs = archives.entry(log_archive(&digest)).or_default();
+            blobs.insert(digest.to_string(), hex::encode(blob));
+        }
+    }
+    if archives.values().map(Blobs::len).sum::<usize>() < LOGS_MIN {
         return Ok(());
     }
-    let (mut commits, mut deletions) = (BTreeMap::new(), String::new());
-    for (digest, blob) in logs {
-        let commit = commits
-            .entry(log_archive(&digest))
-            .or_insert_with_key(|name| {
-                let parent = refs
-                    .get(name)
-                    .map(|it| format!("from {}\n", hex::encode(it)));
-                format!("commit {name}\n{COMMITTER}{}", parent.unwrap_or_default())
-            });
-        *commit += &format!("M 644 {blob} {digest}\n");
-        deletions += &format!("delete {LOGS}{digest} {blob}\n");
+    let mut result = Ok(());
+    for (name, blobs) in archives {
+        result = result.and(add(
+            repository,
+            &name,
+            refs.get(&name).map(hex::encode),
+            blobs,
+        ));
     }
-    let commits: String = commits.into_values().collect();
-    repository.write(&["fast-import", "--quiet"], &commits)?;
-    repository.write(&["update-ref", "--no-deref", "--stdin"], &deletions)?;
     // Git reads packed refs faster. Before version 2.42 it refuses this option, and `git gc` packs them later.
     let _ = repository.write(&["pack-refs", &format!("--include={LOG_ARCHIVES}*")], "");
-    Ok(())
+    result
+}
+
+/// Replaces the archive `name`, whose commit is `old`, by one that has these logs too.
+fn add(
+    repository: &Repository,
+    name: &str,
+    old: Option<String>,
+    mut blobs: Blobs,
+) -> Result<(), GateError> {
+    let deletions: String = blobs
+        .iter()
+        .map(|(digest, blob)| format!("delete {LOGS}{digest} {blob}\n"))
+        .collect();
+    let mut entries = match &old {
+        Some(old) => repository.tree(old)? + "\n",
+        None => String::new(),
+    };
+    for (_, digest) in entries.lines().filter_map(|it| it.split_once('\t')) {
+        blobs.remove(digest);
+    }
+    entries.extend(
+        blobs
+            .iter()
+            .map(|(digest, blob)| format!("100644 blob {blob}\t{digest}\n")),
+    );
+    let tree = repository.write(&["mktree"], &entries)?;
+    let commit = format!("tree {tree}\nauthor {AUTHOR}\ncommitter {AUTHOR}\n\nLogs of checks\n");
+    let new = repository.write(&["hash-object", "-t", "commit", "-w", "--stdin"], &commit)?;
+    let update = match old {
+        Some(old) => format!("update {name} {new} {old}\n"),
+        None => format!("create {name} {new}\n"),
+    };
+    let transaction = ["update-ref", "--no-deref", "--stdin"];
+    repository
+        .write(&transaction, &(update + &deletions))
+        .map(drop)
 }
 
 #[cfg(test)]
@@ -138,7 +178,20 @@ mod tests {
         let mut outdated = logs.add(LOGS_MIN..2 * LOGS_MIN);
         outdated.retain(|name, _| name.starts_with(LOGS));
         assert!(archive(&logs.repository, &outdated).is_err());
-        assert_eq!(logs.own_refs(), LOGS_MIN);
         logs.assert_archived(0..LOGS_MIN);
+        assert!(logs.own_refs() > 0);
+    }
+
+    #[test]
+    fn a_stale_lock_stops_only_its_own_archive() {
+        let logs = Logs::new();
+        let refs = logs.add(0..LOGS_MIN);
+        let lock = format!("{}.lock", log_archive(&Digest::of(b"0")));
+        let folder = &logs.repository.folder;
+        std::fs::create_dir(folder.join(LOG_ARCHIVES)).expect("a folder");
+        std::fs::write(folder.join(lock), "").expect("a lock");
+        assert!(archive(&logs.repository, &refs).is_err());
+        // The logs 0 and 26 share an archive.
+        assert_eq!(logs.own_refs(), 2);
     }
 }

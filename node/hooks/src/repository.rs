@@ -213,14 +213,18 @@ impl Repository {
         } else {
             &[reference, &new, &old]
         };
-        self.write(
-            &[&["update-ref", "--no-deref", "-m", reason], change].concat(),
-            "",
-        )
+        let update = [&["update-ref", "--no-deref", "-m", reason], change].concat();
+        self.write(&update, "").map(drop)
     }
 
-    /// Runs a command of git that writes files. They get the same access rights as the repository's other files.
-    pub(crate) fn write(&self, arguments: &[&str], input: &str) -> Result<(), GateError> {
+    /// The lines of `git ls-tree` for a commit.
+    pub(crate) fn tree(&self, commit: &str) -> Result<String, GateError> {
+        Ok(self.git.line(&["ls-tree", commit])?)
+    }
+
+    /// Runs a command of git that writes files, and returns its output. The files get the same access rights as the
+    /// repository's other files.
+    pub(crate) fn write(&self, arguments: &[&str], input: &str) -> Result<String, GateError> {
         let mode = format!("core.sharedRepository=0{:o}", self.file_mode()?);
         let own: &[&str] = if self.is_shared()? {
             &[]
@@ -229,11 +233,11 @@ impl Repository {
         };
         let arguments = [own, arguments].concat();
         // A rollback must not need a temporary file.
-        match input.is_empty() {
+        let output = match input.is_empty() {
             true => self.git.run(&arguments),
             false => self.git.run_with_input(&arguments, input.as_bytes()),
         }?;
-        Ok(())
+        Ok(String::from_utf8_lossy(output.trim_ascii_end()).into_owned())
     }
 
     /// Checks that the pushed evidence or log is small enough, and matches its id and its digest.

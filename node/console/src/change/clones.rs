@@ -248,7 +248,7 @@ impl Repository {
         }
     }
 
-    /// A file of evidence, or a log that is in no archive yet. The gate keeps each under a ref that ends with its digest.
+    /// A file of evidence, or a log that is not archived yet. The gate keeps each under a ref that ends with its digest.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not give the file with this digest.
@@ -270,7 +270,10 @@ impl Repository {
         let archived = self
             .file(&archive, &format!("{archive}:{digest}"), digest)
             .await;
-        archived.map_err(|_| failure)
+        archived.map_err(|it| Failure {
+            text: format!("{}; in the archive: {}", failure.text, it.text),
+            ..failure
+        })
     }
 
     /// The content that git knows by `name`. Fetches `reference` if that content is not here.

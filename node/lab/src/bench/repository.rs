@@ -77,7 +77,7 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
         ]
     };
     if arguments.landings > 0 {
-        let _watch = project.watch()?;
+        let mut watch = project.watch()?;
         for number in 1..=arguments.landings {
             project.land().await?;
             if number % LANDINGS_PER_DAY == 0 {
@@ -86,6 +86,9 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
             }
         }
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
+        if !matches!(watch.try_wait(), Ok(None)) {
+            return Err(project::failed("gate watch has ended"));
+        }
         rows.extend(later(
             format!("landing after {} landings", arguments.landings),
             times,

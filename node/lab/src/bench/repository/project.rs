@@ -267,7 +267,7 @@ fn name(text: &str) -> Result<Name, Failure> {
     Name::new(text).map_err(failed)
 }
 
-fn failed(why: impl std::fmt::Display) -> Failure {
+pub(super) fn failed(why: impl std::fmt::Display) -> Failure {
     Failure::new(
         ExitCode::Error,
         format!("cannot measure the repository: {why}"),
