@@ -464,10 +464,13 @@ fn the_log_of_a_check_stays_readable_after_the_gate_has_archived_it() {
     });
     clone.commit("new.test", "echo a new log\n");
     clone.run("land").assert_exit(0, &[]);
-    clone.run("check log").assert_exit(0, &["a new log"]);
-    let old = clone.run(&format!("check log --commit {checked}"));
-    old.assert_exit(0, &["an old log"]);
-    assert!(!old.out.contains("a new log"), "{old:#?}");
+    let log =
+        |commit: &str| clone.json("agent", &format!("check log --commit {commit}"))["log"].clone();
+    assert_eq!(log(&checked), "first.test\nold.test\nan old log\n");
+    assert_eq!(
+        log("HEAD"),
+        "first.test\nnew.test\na new log\nold.test\nan old log\n"
+    );
 }
 
 #[test]
