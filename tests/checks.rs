@@ -462,6 +462,11 @@ fn the_log_of_a_check_stays_readable_after_the_gate_has_archived_it() {
         let refs = git(&bare, &["for-each-ref", "refs/redlatch/log/"]);
         refs.is_empty().then_some(())
     });
+    let offered = git(&bare, &["receive-pack", "--advertise-refs", "."]);
+    assert!(
+        offered.contains("refs/heads/main") && !offered.contains("refs/redlatch/logs/"),
+        "{offered}"
+    );
     clone.commit("new.test", "echo a new log\n");
     clone.run("land").assert_exit(0, &[]);
     let log =

@@ -88,7 +88,7 @@ impl Guard {
                 self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref())
                     .await;
             }
-            archive_logs(repository).await;
+            compact_refs(repository).await;
             let _ = world::timeout(PROBE_INTERVAL, hangup.recv()).await;
         }
     }
@@ -159,17 +159,19 @@ impl Guard {
     }
 }
 
-/// Runs on a thread of its own, so that the rounds of rollbacks go on meanwhile.
-async fn archive_logs(repository: &Path) {
+/// Archives logs and packs refs. Runs on a thread of its own, so that the rounds of rollbacks go on meanwhile.
+async fn compact_refs(repository: &Path) {
     let folder = repository.to_owned();
-    let archived = world::blocking(move || match Repository::open(&folder) {
-        Ok(repository) => logs::archive(&repository, &repository.refs()?),
+    let compacted = world::blocking(move || match Repository::open(&folder) {
+        Ok(repository) => {
+            logs::archive(&repository, &repository.refs()?).and(repository.pack_refs())
+        }
         // The probe reports this.
         Err(_) => Ok(()),
     });
-    if let Err(error) = archived.await {
+    if let Err(error) = compacted.await {
         note(&format!(
-            "redlatch: cannot archive the logs of checks yet: {error}"
+            "redlatch: cannot archive logs and pack refs, so pushes get slower: {error}"
         ));
     }
 }

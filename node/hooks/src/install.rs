@@ -6,8 +6,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::git::Git;
 use redlatch_gate::GateError;
+use redlatch_gate::push::BRANCHES;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_terminal::output::note;
@@ -39,6 +41,14 @@ const SETTINGS: [(&str, &str); 9] = [
     ("core.fsync", "committed,reference"),
 ];
 
+/// Git settings that only keep pushes fast, so [`check`] does not ask for them. Other values of these keys stay.
+const SPEED_SETTINGS: [(&str, &str); 2] = [
+    // A push neither lists the archives of logs nor reads them.
+    ("receive.hideRefs", LOG_ARCHIVES),
+    // During a push, the repository is an alternate of its own quarantine. Git would read all refs a second time.
+    ("core.alternateRefsPrefixes", BRANCHES),
+];
+
 /// Installs the gate, and checks that git asks it.
 ///
 /// # Errors
@@ -58,6 +68,16 @@ pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), Gate
     let git = Git::of_directory(folder);
     for (key, value) in SETTINGS {
         git.run(&["config", "--local", "--replace-all", key, value])?;
+    }
+    for (key, value) in SPEED_SETTINGS {
+        git.run(&[
+            "config",
+            "--local",
+            "--replace-all",
+            key,
+            value,
+            &format!("^{value}$"),
+        ])?;
     }
     for hook in HOOKS {
         write_hook(&hooks.join(hook), &script(hook, &program, &config)?)?;

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_client::checks::{LOG_ARCHIVES, log_archive};
+use redlatch_client::checks::log_archive;
 use redlatch_gate::GateError;
 use redlatch_gate::push::LOGS;
 use redlatch_gate::survey::Refs;
@@ -56,8 +56,6 @@ pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateEr
             blobs,
         ));
     }
-    // Git reads packed refs faster. Before version 2.42 it refuses this option, and `git gc` packs them later.
-    let _ = repository.write(&["pack-refs", &format!("--include={LOG_ARCHIVES}*")], "");
     result
 }
 
@@ -99,6 +97,7 @@ fn add(
 
 #[cfg(test)]
 mod tests {
+    use redlatch_client::checks::LOG_ARCHIVES;
     use redlatch_client::git::Git;
 
     use super::*;
@@ -180,6 +179,20 @@ mod tests {
         assert!(archive(&logs.repository, &outdated).is_err());
         logs.assert_archived(0..LOGS_MIN);
         assert!(logs.own_refs() > 0);
+    }
+
+    #[test]
+    fn packs_the_refs_of_the_gate_once_there_are_many() {
+        let logs = Logs::new();
+        let is_packed = || {
+            logs.repository.pack_refs().expect("git must succeed");
+            logs.repository.folder.join("packed-refs").exists()
+        };
+        logs.add(0..10);
+        assert!(!is_packed());
+        let refs = logs.add(10..40);
+        assert!(is_packed());
+        assert_eq!(logs.repository.refs().expect("a list"), refs);
     }
 
     #[test]

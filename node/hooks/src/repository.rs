@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::environment::{self, together};
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
-use redlatch_gate::push::BRANCHES;
+use redlatch_gate::push::{BRANCHES, CANDIDATES, EVIDENCE, LOGS};
 use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
 use redlatch_gate::survey::Refs;
@@ -37,6 +38,9 @@ const UNSAFE_FILES: [(&str, &str); 6] = [
 
 /// Most branches with whose submodules a candidate is compared.
 const COMPARED_BRANCHES_MAX: usize = 64;
+
+/// Most refs of the gate that stay in files of their own.
+const LOOSE_REFS_MAX: usize = 32;
 
 /// How long git may take to read evidence or a log.
 const BLOB_TIMEOUT: Duration = Duration::from_secs(60);
@@ -215,6 +219,21 @@ impl Repository {
         };
         let update = [&["update-ref", "--no-deref", "-m", reason], change].concat();
         self.write(&update, "").map(drop)
+    }
+
+    /// Packs the gate's own refs, if many have a file each. Every push and fetch would open all these files.
+    pub(crate) fn pack_refs(&self) -> Result<(), GateError> {
+        let files = |prefix| fs::read_dir(self.folder.join(prefix)).map_or(0, Iterator::count);
+        let loose: usize = [CANDIDATES, EVIDENCE, LOGS, LOG_ARCHIVES]
+            .map(files)
+            .iter()
+            .sum();
+        if loose > LOOSE_REFS_MAX {
+            // Git before 2.42 can only pack all refs. It then locks each branch for a moment, as in `git gc`.
+            self.write(&["pack-refs", "--include=refs/redlatch/*"], "")
+                .or_else(|_| self.write(&["pack-refs", "--all"], ""))?;
+        }
+        Ok(())
     }
 
     /// The lines of `git ls-tree` for a commit.

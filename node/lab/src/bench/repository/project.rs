@@ -156,6 +156,8 @@ impl Project {
         ])?;
         let add_log = format!("--format=update {LOGS}%(refname:lstrip=3) %(objectname)");
         change(&git.run(&["for-each-ref", &add_log, EVIDENCE])?)?;
+        // `gate watch` packs the refs every minute, and a day is shorter than that here.
+        git.run(&["pack-refs", "--all"])?;
         // Git's own commands would pack the clone from time to time.
         Git::in_folder(&self.clone).run(&[
             "-c",
