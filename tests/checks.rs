@@ -283,6 +283,11 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
         dev.0.output()
     );
 
+    clone.json(
+        "gate",
+        "gate check --repo ../organism/repositories/demo.git",
+    );
+
     let commit = clone.commit("second.test", "true\n");
     clone
         .run("land")

@@ -351,6 +351,10 @@ fn copy(repo: &str, gated: &Path, organism: &Path) -> Result<(), Failure> {
             usage(format!("{repo} is a shallow clone")).hint("run git fetch --unshallow in it")
         );
     }
+    // The hooks keep this path. With `..` in it, they would need the current folder for ever.
+    let organism = organism
+        .canonicalize()
+        .map_err(FileError::io("find", organism))?;
     let mut install = Command::new(binary("redlatch")?);
     install
         .env_remove("REDLATCH_CONFIG")
