@@ -89,11 +89,12 @@ fn until(path: &Path) -> Option<Duration> {
     text.parse().ok().map(Duration::from_millis)
 }
 
-/// Removes expired passes.
+/// Removes expired and unreadable passes. Keeps the temporary file that another push has not filled yet.
 fn remove_old(folder: &Path, now: Duration) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        if until(&path).is_none_or(|until| until < now) {
+        let is_temporary = path.extension().is_some_and(|it| it == "new");
+        if until(&path).map_or(!is_temporary, |until| until < now) {
             // Another push may already have removed it.
             let _ = fs::remove_file(path);
         }
@@ -129,6 +130,17 @@ mod tests {
             pid,
             started: 7,
         }
+    }
+
+    #[test]
+    fn keeps_the_pass_that_another_push_is_writing() {
+        let repository = tempfile::tempdir().expect("a folder");
+        let repository = repository.path();
+        issue(repository, &push(1), Monotonic::now()).expect("written");
+        let unfilled = pass_file(repository, &push(2)).with_extension("9.new");
+        fs::write(&unfilled, "").expect("created");
+        issue(repository, &push(3), Monotonic::now()).expect("written");
+        assert!(unfilled.exists());
     }
 
     #[test]
