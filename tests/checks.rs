@@ -458,14 +458,20 @@ fn the_log_of_a_check_stays_readable_after_the_gate_has_archived_it() {
     clone.run("land").assert_exit(0, &[]);
     let (bare, blob) = (organism.bare(), clone.landed("main:old.test"));
     for number in 0..100 {
-        let name = format!("refs/redlatch/log/{number:064}");
-        std::fs::write(bare.join(name), &blob).expect("writable");
+        for kind in ["log", "evidence"] {
+            let name = format!("refs/redlatch/{kind}/{number:064}");
+            std::fs::write(bare.join(name), &blob).expect("writable");
+        }
     }
 
     let _watch = organism.watch();
     eventually("no log has a ref of its own", STEP_TIMEOUT, || {
         let refs = git(&bare, &["for-each-ref", "refs/redlatch/log/"]);
         refs.is_empty().then_some(())
+    });
+    eventually("the other refs are packed", STEP_TIMEOUT, || {
+        let last = format!("refs/redlatch/evidence/{:064}", 99);
+        (!bare.join(last).exists()).then_some(())
     });
     let offered = git(&bare, &["receive-pack", "--advertise-refs", "."]);
     assert!(

@@ -63,6 +63,15 @@ impl Project {
         });
     }
 
+    fn configure_gate(&self, key: &str, value: toml::Value) {
+        let folder = self.organism.organism_folder();
+        let file = folder.join("clients/gate/gate.toml");
+        let text = std::fs::read_to_string(&file).expect("a file");
+        let mut config: toml::Table = text.parse().expect("TOML");
+        config.insert(key.to_owned(), value);
+        std::fs::write(file, config.to_string()).expect("written");
+    }
+
     fn add_submodule(&self) {
         self.git(&format!(
             "update-index --add --cacheinfo 160000,{},module",
@@ -158,24 +167,14 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
     project
         .organism
         .reconfigure("sentinel", |it| format!("{it}\n{signal}"));
-    let file = project
-        .organism
-        .organism_folder()
-        .join("clients/gate/gate.toml");
-    let mut config: toml::Table = std::fs::read_to_string(&file)
-        .expect("a file")
-        .parse()
-        .expect("TOML");
-    config.extend([
-        ("sentinel".to_owned(), sentinel.to_string().into()),
-        ("unused_refs_ms".to_owned(), 0.into()),
-    ]);
-    std::fs::write(file, config.to_string()).expect("written");
+    project.configure_gate("sentinel", sentinel.to_string().into());
+    project.configure_gate("unused_refs_ms", 0.into());
 
     project
         .git("commit -q --allow-empty -m by-hand")
         .assert_exit(0, &[]);
     let bare = project.organism.bare();
+    let of_first_landing = git::run(&bare, &["for-each-ref", "refs/redlatch/"]);
     git::run(
         &bare,
         &[
@@ -189,7 +188,8 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
         REFUSED,
         &["stale_head", "redlatch propose adopt refs/heads/main"],
     );
-    assert_ne!(git::run(&bare, &["for-each-ref", "refs/redlatch/"]), "");
+    let stored = || git::run(&bare, &["for-each-ref", "refs/redlatch/"]);
+    assert_ne!(stored(), of_first_landing);
 
     let watch = project.organism.watch();
     eventually("the move raises a RED", STEP_TIMEOUT, || {
@@ -203,7 +203,7 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
             .contains("DRIFT in demo: refs/heads/main has moved")
     );
     assert!(watch.metrics().contains("redlatch_gate_moved_refs_count 1"));
-    assert_eq!(git::run(&bare, &["for-each-ref", "refs/redlatch/"]), "");
+    assert_eq!(stored(), of_first_landing);
 
     project
         .organism
@@ -215,6 +215,65 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
         .approve()
         .assert_exit(0, &[&git::run(&bare, &["rev-parse", "main"])]);
     assert_eq!(project.organism.status()["drifts"], json!([]));
+}
+
+#[test]
+fn a_landing_keeps_its_evidence_and_a_ref_for_a_commit_that_nothing_else_keeps() {
+    let project = Project::new();
+    project.configure_gate("unused_refs_ms", 0.into());
+    let (organism, bare) = (&project.organism, project.organism.bare());
+    let [(earlier, _), (last, intent)] = ["earlier", "last"].map(|message| {
+        project
+            .git(&format!("commit -q --allow-empty -m {message}"))
+            .assert_exit(0, &[]);
+        let intent = project.land(" -o json").json()["intent"].clone();
+        (git::run(&bare, &["rev-parse", "main"]), intent)
+    });
+    let stored = |kind: &str| {
+        let prefix = format!("refs/redlatch/{kind}");
+        git::run(&bare, &["for-each-ref", "--format=%(objectname)", &prefix])
+    };
+    let watch_after_removal = || {
+        // The gate removes refs in the order of their names, so this one goes last.
+        let unused = format!("evidence/{}", "f".repeat(64));
+        git::run(
+            &bare,
+            &["update-ref", &format!("refs/redlatch/{unused}"), &last],
+        );
+        let watch = organism.watch();
+        eventually("the unused refs are gone", STEP_TIMEOUT, || {
+            stored(&unused).is_empty().then_some(())
+        });
+        watch
+    };
+    let evidence = stored("evidence");
+    assert!(stored("candidate").contains(&earlier) && !evidence.is_empty());
+
+    let watch = watch_after_removal();
+    assert_eq!(stored("candidate"), last);
+    assert_eq!(stored("evidence"), evidence);
+
+    // Over ssh, git uses protocol 0, unless the server accepts the variable GIT_PROTOCOL.
+    project.git("init -q ../reader").assert_exit(0, &[]);
+    let fetch = format!(
+        "-C ../reader -c protocol.version=0 fetch {} {earlier}",
+        bare.display()
+    );
+    project.git(&fetch).assert_exit(0, &[]);
+
+    let scope = format!("intent:{}", intent.as_str().expect("a digest"));
+    let raise = ["red", "raise", "--scope", &scope, "--verb", "rollback"];
+    organism
+        .tool(&[&raise[..], &["--reason", "it leaks"]].concat())
+        .assert_exit(0, &[]);
+    eventually("the rollback is done", STEP_TIMEOUT, || {
+        (organism.status()["rollbacks"][0]["state"] == "done").then_some(())
+    });
+    watch.stop();
+    watch_after_removal().stop();
+    assert_eq!(git::run(&bare, &["rev-parse", "main"]), earlier);
+    assert_eq!(stored("candidate"), last);
+    assert_eq!(stored("evidence"), evidence);
 }
 
 #[test]

@@ -130,6 +130,8 @@ fn the_trial_has_nine_seats_with_folders_of_their_own() {
             format!("./organism/{name}/data:/var/lib/redlatch"),
         ];
         assert_eq!(service["volumes"], serde_json::json!(folders), "{name}");
+        let is_on_stop_path = ["sentinel", "actuator"].contains(&name.as_str());
+        assert_eq!(!service["cpu_shares"].is_null(), is_on_stop_path, "{name}");
     }
 }
 

@@ -171,7 +171,7 @@ async fn compact_refs(repository: &Path) {
     });
     if let Err(error) = compacted.await {
         note(&format!(
-            "redlatch: cannot archive logs and pack refs, so pushes get slower: {error}"
+            "redlatch: cannot archive logs and pack refs, so pushes get slower: {error}. The gate retries in a minute"
         ));
     }
 }

@@ -41,8 +41,11 @@ const SETTINGS: [(&str, &str); 9] = [
     ("core.fsync", "committed,reference"),
 ];
 
-/// Git settings that only keep pushes fast, so [`check`] does not ask for them. Other values of these keys stay.
-const SPEED_SETTINGS: [(&str, &str); 2] = [
+/// Git settings on which no decision depends, so [`check`] does not ask for them. Each is added after the other values of
+/// its key.
+const OPTIONAL_SETTINGS: [(&str, &str); 3] = [
+    // Lets git's protocol 0 fetch a landed commit by its id, as protocol 2 always does.
+    ("uploadpack.allowReachableSHA1InWant", "true"),
     // A push neither lists the archives of logs nor reads them.
     ("receive.hideRefs", LOG_ARCHIVES),
     // During a push, the repository is an alternate of its own quarantine. Git would read all refs a second time.
@@ -69,7 +72,7 @@ pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), Gate
     for (key, value) in SETTINGS {
         git.run(&["config", "--local", "--replace-all", key, value])?;
     }
-    for (key, value) in SPEED_SETTINGS {
+    for (key, value) in OPTIONAL_SETTINGS {
         git.run(&[
             "config",
             "--local",

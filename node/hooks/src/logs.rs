@@ -19,7 +19,7 @@ use redlatch_types::Digest;
 use super::repository::Repository;
 
 /// Fewer logs keep their own refs.
-const LOGS_MIN: usize = 100;
+const LOGS_MIN: usize = 10;
 
 /// The author of each archive. Git's search for new objects does not walk commits as old as this.
 const AUTHOR: &str = "redlatch <redlatch@localhost> 0 +0000";
@@ -102,6 +102,9 @@ mod tests {
 
     use super::*;
 
+    /// Two batches of this size have archives in common.
+    const BATCH: usize = 100;
+
     struct Logs {
         git: Git,
         repository: Repository,
@@ -163,21 +166,22 @@ mod tests {
         archive(&logs.repository, &logs.add(LOGS_MIN - 1..LOGS_MIN)).expect("archived");
         assert_eq!(logs.own_refs(), 0);
         // A runner has pushed the last log again.
-        archive(&logs.repository, &logs.add(LOGS_MIN - 1..2 * LOGS_MIN)).expect("archived");
+        archive(&logs.repository, &logs.add(LOGS_MIN - 1..BATCH)).expect("archived");
+        archive(&logs.repository, &logs.add(BATCH..2 * BATCH)).expect("archived");
         assert_eq!(logs.own_refs(), 0);
         logs.git.run(&["gc", "-q", "--prune=now"]).expect("packed");
         logs.git.run(&["fsck", "--strict"]).expect("valid objects");
-        logs.assert_archived(0..2 * LOGS_MIN);
+        logs.assert_archived(0..2 * BATCH);
     }
 
     #[test]
     fn an_outdated_list_of_refs_loses_no_log() {
         let logs = Logs::new();
-        archive(&logs.repository, &logs.add(0..LOGS_MIN)).expect("archived");
-        let mut outdated = logs.add(LOGS_MIN..2 * LOGS_MIN);
+        archive(&logs.repository, &logs.add(0..BATCH)).expect("archived");
+        let mut outdated = logs.add(BATCH..2 * BATCH);
         outdated.retain(|name, _| name.starts_with(LOGS));
         assert!(archive(&logs.repository, &outdated).is_err());
-        logs.assert_archived(0..LOGS_MIN);
+        logs.assert_archived(0..BATCH);
         assert!(logs.own_refs() > 0);
     }
 
@@ -198,7 +202,7 @@ mod tests {
     #[test]
     fn a_stale_lock_stops_only_its_own_archive() {
         let logs = Logs::new();
-        let refs = logs.add(0..LOGS_MIN);
+        let refs = logs.add(0..BATCH);
         let lock = format!("{}.lock", log_archive(&Digest::of(b"0")));
         let folder = &logs.repository.folder;
         std::fs::create_dir(folder.join(LOG_ARCHIVES)).expect("a folder");

@@ -51,7 +51,7 @@ pub fn work(
     });
     let needed = match request.stored.is_empty() {
         true => BTreeSet::new(),
-        false => needed(authority),
+        false => needed(authority, repository),
     };
     let is_unneeded =
         |it: &&Vec<u8>| <[u8; 32]>::try_from(&it[..]).is_ok_and(|it| !needed.contains(&Digest(it)));
@@ -100,8 +100,8 @@ fn open_effects(
     })
 }
 
-/// The digests of the candidates and the evidence that an open intent, a check or a mission names.
-fn needed(authority: &Authority) -> BTreeSet<Digest> {
+/// The digests of the candidates and the evidence that an open intent, a recent landing, a check or a mission needs.
+fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
     let intents = authority.unfinished_intents().map(|(_, it)| &it.intent);
     let of_intents = intents.flat_map(|it| {
         it.evidence
@@ -121,10 +121,36 @@ fn needed(authority: &Authority) -> BTreeSet<Digest> {
         .flat_map(|it| &it.path)
         .filter_map(|it| Some(it.claim.as_ref()?.value));
     of_intents
+        .chain(needed_by_landings(authority, repository))
         .chain(checks.map(|it| it.request.land.candidate_digest()))
         .chain(claims)
         .chain(delivered)
         .collect()
+}
+
+/// What persons need to examine a landing while it can be rolled back, and after a rollback. The state keeps such an
+/// intent for 24 hours. Each ref slows every push, so a candidate counts only if no later landing contains it.
+fn needed_by_landings<'a>(
+    authority: &'a Authority,
+    repository: &'a Name,
+) -> impl Iterator<Item = Digest> {
+    let landings = authority.intents.values().filter_map(move |live| {
+        let land = live.intent.payload.land();
+        let land = land.filter(|it| it.resource.repository == *repository)?;
+        let IntentStage::InTransaction(id) = &live.stage else {
+            return None;
+        };
+        let needs_candidate = match &authority.transactions.get(id)?.stage {
+            TransactionStage::Committed(_, EffectStage::RolledBack(_)) => true,
+            TransactionStage::Committed(_, EffectStage::Done(_)) => {
+                authority.head_of(&land.resource) == Some(&land.new)
+            }
+            TransactionStage::Committed(..) | TransactionStage::Prepared => return None,
+        };
+        let candidate = needs_candidate.then(|| land.candidate_digest());
+        Some(live.intent.evidence.iter().copied().chain(candidate))
+    });
+    landings.flatten()
 }
 
 /// The landings that a gate has claimed and not reported, for people.

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use redlatch_client::git::{GitError, ObjectId};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_gate::push::CANDIDATES;
 use redlatch_types::Bytes;
 use redlatch_types::records::{ActionPayload, CheckV1, GitRef, SovereignActionIntentV1, Text};
 
@@ -175,10 +174,7 @@ impl Range {
         match clones::source(context, &self.branch.repository) {
             Err(_) => format!("git {diff}"),
             Ok(path) if Path::new(&path).is_dir() => format!("git -C {} {diff}", quoted(&path)),
-            Ok(url) => format!(
-                "git fetch -- {} {CANDIDATES}{new} && git {diff}",
-                quoted(&url)
-            ),
+            Ok(url) => format!("git fetch -- {} {new} && git {diff}", quoted(&url)),
         }
     }
 }

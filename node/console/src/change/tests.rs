@@ -284,7 +284,7 @@ fn a_path_cannot_add_a_command() {
     );
     let command = source.range.reading_command(&source.context);
     assert!(
-        command.starts_with(r"git fetch -- 'ssh://host/a'\''; reboot' refs/"),
+        command.starts_with(r"git fetch -- 'ssh://host/a'\''; reboot' "),
         "{command}"
     );
 }

@@ -28,7 +28,7 @@ const FEW_FILES: u32 = 1_000;
 /// Measured landings or checks of one row. One more runs before them and fills the caches.
 const ROUNDS: u16 = 15;
 
-/// Landings of one day. `gate watch` removes the refs of earlier days.
+/// Landings of one day. `gate watch` removes the evidence of earlier days.
 const LANDINGS_PER_DAY: u32 = 100;
 
 #[derive(Args)]
@@ -85,6 +85,7 @@ pub(super) async fn run(arguments: &Repository, common: &Common) -> Done {
                 note(&format!("{number} of {} landings", arguments.landings));
             }
         }
+        project.wait_for_archives().await?;
         let times = Times::of(arguments.rounds, async || project.land_and_push().await).await?;
         if !matches!(watch.try_wait(), Ok(None)) {
             return Err(project::failed("gate watch has ended"));

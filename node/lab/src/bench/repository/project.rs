@@ -28,9 +28,12 @@ const CHECKED_BRANCH: &str = "refs/heads/checked";
 /// The runner's log record of a finished check.
 const CHECK_RECORD: &str = "reported a check";
 
-/// Pause between two polls of the runner's log, and the most polls.
+/// Pause between two polls, and the most polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const POLLS_MAX: usize = 1_200;
+const POLLS_MAX: usize = 2_400;
+
+/// Most logs that `gate watch` leaves outside the archives.
+const SINGLE_LOGS_MAX: usize = 9;
 
 /// Files in each folder of a generated repository.
 const FILES_PER_FOLDER: u32 = 100;
@@ -50,8 +53,8 @@ pub(super) struct Project {
     runner: Client,
     /// The receipt of a real check. Each commit gets a copy, because a check takes longer than a landing.
     receipt: GateReceiptV1,
-    /// The refs that the gate had at the end of the last day.
-    old_refs: Vec<u8>,
+    /// The commands that remove the evidence of the last day.
+    old_evidence: Vec<u8>,
 }
 
 impl Project {
@@ -78,7 +81,7 @@ impl Project {
         Ok(Project {
             receipt: GateReceiptV1::from_canonical(&envelope.body.0).map_err(failed)?,
             runner: organism.common(common).current_client("runner").await?,
-            old_refs: Vec::new(),
+            old_evidence: Vec::new(),
             organism,
             clone,
         })
@@ -142,18 +145,15 @@ impl Project {
         watch.arg(gated(folder)).spawn().map_err(failed)
     }
 
-    /// Removes the candidates and evidence of the day before, as `gate watch` does after 24 hours. Adds a log for each
-    /// landing of this day, with the content of its receipt.
+    /// Removes what `gate watch` would have removed by now: the evidence of the day before, and the candidates behind the
+    /// head. Adds a log for each landing of this day, with the content of its receipt.
     pub(super) fn end_day(&mut self) -> Result<(), Failure> {
         let git = Git::of_directory(&gated(self.organism.folder()));
         let change = |commands: &[u8]| git.run_with_input(&["update-ref", "--stdin"], commands);
-        change(&self.old_refs)?;
-        self.old_refs = git.run(&[
-            "for-each-ref",
-            "--format=delete %(refname)",
-            CANDIDATES,
-            EVIDENCE,
-        ])?;
+        let delete = "--format=delete %(refname)";
+        change(&self.old_evidence)?;
+        change(&git.run(&["for-each-ref", delete, "--merged=main~", CANDIDATES])?)?;
+        self.old_evidence = git.run(&["for-each-ref", delete, EVIDENCE])?;
         let add_log = format!("--format=update {LOGS}%(refname:lstrip=3) %(objectname)");
         change(&git.run(&["for-each-ref", &add_log, EVIDENCE])?)?;
         // `gate watch` packs the refs every minute, and a day is shorter than that here.
@@ -169,6 +169,18 @@ impl Project {
             "-q",
         ])?;
         Ok(())
+    }
+
+    /// Waits until `gate watch` has archived the logs of the last day, which all came at once.
+    pub(super) async fn wait_for_archives(&self) -> Result<(), Failure> {
+        let git = Git::of_directory(&gated(self.organism.folder()));
+        for _ in 0..POLLS_MAX {
+            if git.line(&["for-each-ref", LOGS])?.lines().count() <= SINGLE_LOGS_MAX {
+                return Ok(());
+            }
+            world::sleep(POLL_INTERVAL).await;
+        }
+        Err(failed("gate watch has not archived the logs"))
     }
 
     async fn time_landing(&self, options: &[&str]) -> Result<Duration, Failure> {
