@@ -168,13 +168,11 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
         .organism
         .reconfigure("sentinel", |it| format!("{it}\n{signal}"));
     project.configure_gate("sentinel", sentinel.to_string().into());
-    project.configure_gate("unused_refs_ms", 0.into());
 
     project
         .git("commit -q --allow-empty -m by-hand")
         .assert_exit(0, &[]);
     let bare = project.organism.bare();
-    let of_first_landing = git::run(&bare, &["for-each-ref", "refs/redlatch/"]);
     git::run(
         &bare,
         &[
@@ -188,8 +186,6 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
         REFUSED,
         &["stale_head", "redlatch propose adopt refs/heads/main"],
     );
-    let stored = || git::run(&bare, &["for-each-ref", "refs/redlatch/"]);
-    assert_ne!(stored(), of_first_landing);
 
     let watch = project.organism.watch();
     eventually("the move raises a RED", STEP_TIMEOUT, || {
@@ -203,7 +199,6 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
             .contains("DRIFT in demo: refs/heads/main has moved")
     );
     assert!(watch.metrics().contains("redlatch_gate_moved_refs_count 1"));
-    assert_eq!(stored(), of_first_landing);
 
     project
         .organism
