@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use redlatch_journal::checks::CheckJob;
 use redlatch_journal::mission::{Duty, NextAct, Run};
+use redlatch_journal::scope::Act;
 use redlatch_journal::{Authority, IndexKey};
 use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
@@ -68,11 +69,8 @@ pub(crate) fn try_id(job: &CheckJob) -> Digest {
 pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec<OpenJob> {
     let checks = authority.checks.values().filter_map(|job| {
         let check = authority.open_check(job)?;
-        let is_free = |subject| {
-            authority
-                .check_stopped_by(&job.request.land, subject)
-                .is_none()
-        };
+        let repository = &job.request.land.resource.repository;
+        let is_free = |subject| authority.stop_of(Act::Check(repository, subject)).is_none();
         let may_run = authority
             .governance
             .as_ref()?
@@ -87,7 +85,10 @@ pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec
     let missions = authority.missions.iter().flat_map(|it| &it.live);
     let missions = missions.filter_map(|(number, mission)| {
         let is_due = authority.mission_next_act(*number) == Some(NextAct::Verify)
-            && authority.mission_stopped_by(*number).is_none();
+            && authority.mission_stopped_by(*number).is_none()
+            && authority
+                .stop_of(Act::Proof(*number, &runner.subject_id))
+                .is_none();
         is_due.then_some(())?;
         let claim = mission.path.last()?.claim.as_ref()?;
         Some(OpenJob {
@@ -128,7 +129,11 @@ impl Dispatch {
         let duties = authority
             .duties(name)
             .into_iter()
-            .chain(self.takeover(authority, name, now));
+            .chain(self.takeover(authority, name, now))
+            .filter(|it| {
+                it.kind == DutyKind::Clean
+                    || authority.stop_of(Act::Mission(it.mission, name)).is_none()
+            });
         let job = |duty: Duty| {
             // Reviewers share one job. Every other duty belongs to one subject.
             let owner = if duty.kind == DutyKind::Review {
@@ -176,8 +181,8 @@ impl Dispatch {
             .find(|it| it.kind.is_transferable())?;
         let run = mission.work.run.as_ref()?;
         let is_free = |worker| {
-            run.landing()
-                .is_none_or(|it| authority.check_stopped_by(&it, worker).is_none())
+            let act = Act::Run(duty.mission, &run.terms.branch.repository, worker);
+            authority.stop_of(act).is_none()
         };
         let mut fallbacks = run.terms.fallbacks_of(&mission.agent);
         let is_next = fallbacks.find(|it| is_free(*it) && !self.is_silent(it, now)) == Some(name);

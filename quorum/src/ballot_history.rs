@@ -119,6 +119,7 @@ fn read_case<S: Store>(
             checks: Vec::new(),
             blocks: Vec::new(),
             allows_submodules: false,
+            protection: None,
             past: count_history(view, &frozen, known)?,
             frozen,
             nonce,
@@ -139,9 +140,9 @@ pub(crate) fn with_rules<S: Store>(
     let Some((land, constitution)) = frozen.intent().payload.land().zip(constitution) else {
         return Ok(case);
     };
-    case.allows_submodules = constitution
-        .protection_of(&land.resource.repository)
-        .allows_submodules;
+    let protection = constitution.protection_of(&land.resource.repository);
+    case.allows_submodules = protection.allows_submodules;
+    case.protection = Some(protection).filter(|it| !it.ref_prefixes.is_empty());
     case.blocks = constitution
         .ratified_blocks(&land.resource.repository)
         .cloned()

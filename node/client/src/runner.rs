@@ -17,7 +17,7 @@ use redlatch_types::event::Event;
 use redlatch_types::records::{
     CheckJobV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, Text,
 };
-use redlatch_types::{EventId, Refusal};
+use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
 
 pub use measure::Measurer;
 pub use redlatch_journal::evidence::EvidenceJob;
@@ -45,6 +45,8 @@ pub struct ProvenJob {
     request_id: EventId,
     /// Path or URL of the repository.
     address: String,
+    /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
+    pub cached_commit: Option<Bytes>,
 }
 
 impl ProvenJob {
@@ -80,9 +82,11 @@ impl ProvenJob {
                 Some(failure),
             ),
         };
-        let (mut receipt, log) = workspace
-            .run(None, obstacle, Cache::Copy(check.digest()))
-            .await?;
+        let cache = match workspace.may_reuse(self.cached_commit.as_ref(), request.base_commit()) {
+            true => Cache::Copy(self.cache_key()),
+            false => Cache::None,
+        };
+        let (mut receipt, log) = workspace.run(None, obstacle, cache).await?;
         let redefining = check.first_defining(paths.iter().map(String::as_str));
         receipt.check_optional = Some(CheckedV1 {
             definition_digest: check.digest(),
@@ -101,12 +105,23 @@ impl ProvenJob {
         Ok((receipt, log))
     }
 
+    /// Names the cache of the job's check on the job's branch. So a branch with fewer checks cannot feed another one.
+    pub fn cache_key(&self) -> Digest {
+        Digest::of(
+            &(
+                self.job.check.digest(),
+                self.job.request.land.resource.clone(),
+            )
+                .to_canonical(),
+        )
+    }
+
     /// The head that the job's branch had at the request.
     pub fn base_commit(&self) -> String {
         hex::encode(&self.job.request.land.old.0)
     }
 
-    /// The present head of the job's branch. A gate has let it land.
+    /// The present head of the job's branch in the repository. [`Client::landed_head`] says whether it has landed.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer.
@@ -129,10 +144,13 @@ impl ProvenJob {
         sandbox: &dyn Sandbox,
     ) -> Result<GateVerdict, Failure> {
         let attest = self.attest(landed);
-        let cache = Cache::Fill(self.job.check.digest());
-        let (receipt, _) = Workspace::fetch(sandbox, &attest)?
-            .run(None, None, cache)
-            .await?;
+        let workspace = Workspace::fetch(sandbox, &attest)?;
+        let head = Bytes(hex::decode(landed).unwrap_or_default());
+        let cache = match workspace.may_reuse(self.cached_commit.as_ref(), &head) {
+            true => Cache::Fill(self.cache_key()),
+            false => Cache::Replace(self.cache_key()),
+        };
+        let (receipt, _) = workspace.run(None, None, cache).await?;
         Ok(receipt.verdict_and_findings.verdict)
     }
 }
@@ -180,7 +198,25 @@ impl Client {
             address: address.to_owned(),
             job: *job,
             request_id: origin.event_id,
+            cached_commit: None,
         })
+    }
+
+    /// The head that a job's protected branch has reached since the request, if the journal and the repository agree on it.
+    ///
+    /// # Errors
+    /// [`Failure`] if the branch is free, or if the repository or the nodes do not answer.
+    pub async fn landed_head(&self, proven: &ProvenJob) -> Result<Option<Bytes>, Failure> {
+        let request = &proven.job.request;
+        let head = self
+            .for_call()
+            .await?
+            .protected_head(&request.land.resource)
+            .await?;
+        let Some(head) = head.filter(|it| *it != request.land.old) else {
+            return Ok(None);
+        };
+        Ok((proven.landed_commit()? == Some(hex::encode(&head.0))).then_some(head))
     }
 
     /// Runs a named check, pushes its log and its receipt, and reports the result, whether it has passed or not.

@@ -24,10 +24,11 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_link::{PeerIdentity, Role};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
-use redlatch_types::event::Event;
+use redlatch_types::event::{Basis, Event};
 use redlatch_types::mandate::covers;
+use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActionClass, PermitBeatV1, RedScope, RosterV1, SentinelLine, SovereignActionIntentV1,
+    BaseV1, PermitBeatV1, RedScope, RosterV1, SentinelLine, SovereignActionIntentV1,
 };
 use redlatch_types::{
     Canonical, Digest, Envelope, IntentDigest, OrganismId, PublicKey, Refusal, SubjectId,
@@ -210,10 +211,48 @@ impl Gate {
             Some(Event::Frozen(_, _, intent, _)) if intent.digest() == permit.intent => intent,
             _ => return Err(Refusal::UnknownIntent.into()),
         };
+        if let Some(base) = &intent.base_optional {
+            self.check_base(base).await?;
+        }
         let asked = Monotonic::now();
-        line.permits(&intent, self.parts.bounds.hold_line_freshness)
-            .await?;
+        let beat = line.beat(self.parts.bounds.hold_line_freshness).await?;
+        let mut reach = Reach::of_intent(&intent);
+        if !reach.meets(&beat.held)
+            && beat
+                .held
+                .iter()
+                .any(|it| matches!(it, RedScope::Subject(_)))
+        {
+            reach.parties.extend(self.approvers(permit.intent).await?);
+        }
+        judge(&beat, |scope| reach.contains(scope))?;
         Ok(Some(asked))
+    }
+
+    /// The persons who have approved an intent. Below feature level 10 the journal counts a stopped one.
+    async fn approvers(&self, intent: IntentDigest) -> Result<Vec<SubjectId>, GateError> {
+        let Some(Event::Authorized(decided)) = self.leaf(IndexKey::Authorized(intent)).await?
+        else {
+            return Err(GateError::Unavailable(
+                "no node shows who has decided the intent".into(),
+            ));
+        };
+        Ok(match decided.basis {
+            Basis::Human(decision, _) => decision.approvers,
+            Basis::Quorum(_) | Basis::Policy(..) => Vec::new(),
+        })
+    }
+
+    /// Refuses a new branch that was compared with a free one. Below feature level 10 the journal accepts such a base.
+    async fn check_base(&self, base: &BaseV1) -> Result<(), GateError> {
+        let protections = self.protections().await?;
+        match protections
+            .iter()
+            .all(|it| it.covers(base.reference.as_str()))
+        {
+            true => Ok(()),
+            false => Err(Refusal::StaleHead.into()),
+        }
     }
 }
 
@@ -232,13 +271,7 @@ fn missing_answer(why: &str) -> GateError {
 /// Whether a hold covers every possible landing of this intent by this gate. The gate accepts only
 /// intents of the class *land* that name it as executor, so it needs no other field.
 fn covers_any_landing(scope: &RedScope, intent: IntentDigest, gate: &SubjectId) -> bool {
-    match scope {
-        RedScope::Intent(digest) => *digest == intent,
-        RedScope::Subject(subject) => subject == gate,
-        RedScope::ActionClass(class) => *class == ActionClass::Land,
-        RedScope::Everything => true,
-        RedScope::Mission(_) | RedScope::Repository(_) => false,
-    }
+    *scope == RedScope::Intent(intent) || Reach::of_landing_work(&[], gate).contains(scope)
 }
 
 /// Refuses a push if the actuator holds a scope that covers it, or does not hear the sentinel.
@@ -258,6 +291,8 @@ fn judge(beat: &PermitBeatV1, covers_push: impl Fn(&RedScope) -> bool) -> Result
 
 #[cfg(test)]
 mod tests {
+    use redlatch_types::records::ActionClass;
+
     use redlatch_types::{OutboxEpoch, Scope, SigningKey};
 
     use super::*;

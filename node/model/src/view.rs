@@ -3,16 +3,18 @@
 //! An intent is *free* only if no known stop covers it. If the state no longer contains the intent,
 //! every stop counts as covering it.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use redlatch_journal::authority::{
     EffectStage, Governance, Intent, IntentStage, LatchState, Rollback, TransactionStage,
 };
+use redlatch_journal::scope::Act;
 use redlatch_journal::{Authority, summary};
 use redlatch_proto::v1;
 use redlatch_types::event::Ground;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::mandate::covers;
+use redlatch_types::reach::Reach;
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, RedScope, RepositoryV1,
     ScopeState, SovereignActionIntentV1, StatusV1,
@@ -23,7 +25,7 @@ use redlatch_types::{
 };
 
 /// Most rollbacks in one answer, as `authority.proto` says.
-const ROLLBACKS_MAX: usize = 64;
+pub const ROLLBACKS_MAX: usize = 64;
 /// Most live intents in one answer, as `authority.proto` says.
 pub const INTENTS_MAX: usize = 256;
 /// Most characters of a text about a live intent, so that the answer fits into one message.
@@ -90,18 +92,17 @@ fn scope(
     pending_reds: &[RedScope],
 ) -> ScopeState {
     let intent = digest.and_then(|digest| authority.intents.get(&digest));
-    let intent = intent.map(|live| &live.intent);
-    let latched = authority
-        .pending_latches()
-        .any(|latch| covers_intent(&latch.receipt.mandate.scopes, intent));
-    if latched {
+    let reach = intent.map(|live| authority.reach(Act::Intent(live), LATEST_LEVEL));
+    let pending = reach.clone().map(Reach::while_pending);
+    let mut latches = authority.pending_latches();
+    if latches.any(|latch| meets(pending.as_ref(), &latch.receipt.mandate.scopes)) {
         return ScopeState::Latched;
     }
-    if covers_intent(pending_reds, intent) {
+    if meets(pending.as_ref(), pending_reds) {
         return ScopeState::RedHeld;
     }
     let waits_for_rollback = match intent {
-        Some(intent) => authority.has_open_rollback(&intent.payload.resource()),
+        Some(live) => authority.has_open_rollback(&live.intent.payload.resource()),
         None => authority.rollbacks.values().any(|it| !it.is_done()),
     };
     let frozen = governance.epoch.issuance_frozen
@@ -109,7 +110,7 @@ fn scope(
         || authority
             .grounds
             .values()
-            .any(|ground| covers_intent(&ground.scopes, intent));
+            .any(|ground| meets(reach.as_ref(), &ground.scopes));
     if frozen {
         ScopeState::Frozen
     } else {
@@ -118,11 +119,8 @@ fn scope(
 }
 
 /// Whether one of the scopes covers the intent. Without a live intent, whether there is any scope.
-fn covers_intent(scopes: &[RedScope], intent: Option<&SovereignActionIntentV1>) -> bool {
-    match intent {
-        Some(intent) => scopes.iter().any(|scope| covers(scope, intent)),
-        None => !scopes.is_empty(),
-    }
+fn meets(reach: Option<&Reach<'_>>, scopes: &[RedScope]) -> bool {
+    reach.map_or(!scopes.is_empty(), |it| it.meets(scopes))
 }
 
 /// Whether a RED of this scope stops a live intent, a live mission or an enrolled subject. If not, a
@@ -218,10 +216,11 @@ pub fn latch_of_stop(line: &str) -> Option<u64> {
     number.split(' ').next()?.parse().ok()
 }
 
-/// Effects that a stop orders to be undone, until a reset ends the stop. The latest effect comes
-/// first. For people.
+/// Effects that a stop orders to be undone, until a reset ends the stop. For people. Those that are
+/// not done come first, so that a full list shows them.
 pub fn describe_rollbacks(authority: &Authority) -> Vec<v1::Rollback> {
-    let rollbacks = latest_first(authority).take(ROLLBACKS_MAX);
+    let (done, open): (Vec<_>, Vec<_>) = latest_first(authority).partition(|it| it.is_done());
+    let rollbacks = open.into_iter().chain(done).take(ROLLBACKS_MAX);
     let rollbacks = rollbacks.map(|it| v1::Rollback {
         latch: it.order.latch_epoch.0,
         resource: it.order.resource.to_string(),
@@ -283,7 +282,7 @@ pub fn void_reason<'a>(
     }
     let is_reset = matches!(intent.payload, ActionPayload::ResetFrozen(_));
     let stops =
-        |it: &Ground| !intent.action.is_operational() || covers_intent(&it.scopes, Some(intent));
+        |it: &Ground| !intent.action.is_operational() || Reach::of_intent(intent).meets(&it.scopes);
     if !is_reset && (epoch.issuance_frozen || grounds.any(stops)) {
         return Some(Refusal::Frozen);
     }
@@ -300,7 +299,7 @@ pub fn void_reason<'a>(
     (is_stale && intent.effects.iter().any(writes)).then_some(Refusal::StaleHead)
 }
 
-/// Whether a live intent is not prepared yet, and has a [`void_reason`].
+/// Whether a live intent is not prepared yet, and has a [`void_reason`] or a stopped party.
 pub fn is_void(authority: &Authority, live: &Intent) -> bool {
     let resource = authority
         .resources
@@ -308,8 +307,10 @@ pub fn is_void(authority: &Authority, live: &Intent) -> bool {
     let version = resource.map_or(0, |it| it.store_version);
     let reason =
         |it: &Governance| void_reason(&live.intent, &it.epoch, authority.grounds.values(), version);
+    let is_stopped =
+        || live.intent.action.is_operational() && authority.stop_of(Act::Intent(live)).is_some();
     !matches!(live.stage, IntentStage::InTransaction(_))
-        && authority.governance.as_ref().and_then(reason).is_some()
+        && (authority.governance.as_ref().and_then(reason).is_some() || is_stopped())
 }
 
 /// Whether the intent's effect has its final outcome. The state keeps such an intent for rollbacks.
@@ -328,20 +329,30 @@ fn is_finished(authority: &Authority, live: &Intent) -> bool {
     )
 }
 
-/// The intents that are not over, the latest freeze first, for people. `kept_approvers` returns the
-/// persons whose approvals this node keeps because the journal does not record them.
+/// The intents of the first [page](intents_page).
 pub fn live_intents(
     authority: &Authority,
     kept_approvers: impl Fn(&IntentDigest) -> BTreeSet<SubjectId>,
 ) -> Vec<v1::LiveIntent> {
+    intents_page(authority, &[], kept_approvers).intents
+}
+
+/// A page of the intents that are not over, the latest freeze first, for people. `kept_approvers`
+/// returns the persons whose approvals this node keeps because the journal does not record them.
+pub fn intents_page(
+    authority: &Authority,
+    after: &[u8],
+    kept_approvers: impl Fn(&IntentDigest) -> BTreeSet<SubjectId>,
+) -> v1::IntentsResponse {
     let mut latest: Vec<(&IntentDigest, &Intent)> = authority.intents.iter().collect();
-    latest.retain(|(_, live)| !is_finished(authority, live));
+    latest.retain(|it| !is_finished(authority, it.1) && freeze_order(it)[..] > *after);
     // There may be many thousands, so sort only those that are shown.
     if latest.len() > INTENTS_MAX {
         latest.select_nth_unstable_by_key(INTENTS_MAX, freeze_order);
         latest.truncate(INTENTS_MAX);
     }
     latest.sort_unstable_by_key(freeze_order);
+    let last = latest.get(INTENTS_MAX - 1).map(freeze_order);
     let approvers = |digest: &IntentDigest| match authority.records_approvals() {
         true => persons(authority.approvals_of(*digest).map(|(person, _)| person)),
         false => persons(&kept_approvers(digest)),
@@ -349,15 +360,22 @@ pub fn live_intents(
     let intents = latest
         .into_iter()
         .filter_map(|(digest, live)| live_intent(authority, digest, live, approvers(digest)));
-    intents.collect()
+    v1::IntentsResponse {
+        intents: intents.collect(),
+        next: last.map_or(Vec::new(), Vec::from),
+    }
 }
 
 fn persons<'a>(persons: impl IntoIterator<Item = &'a SubjectId>) -> Vec<String> {
     persons.into_iter().map(ToString::to_string).collect()
 }
 
-fn freeze_order(intent: &(&IntentDigest, &Intent)) -> (Reverse<u64>, IntentDigest) {
-    (Reverse(intent.1.frozen_at), *intent.0)
+/// A key that sorts the latest freeze first.
+fn freeze_order((digest, live): &(&IntentDigest, &Intent)) -> [u8; 40] {
+    let mut key = [0; 40];
+    key[..8].copy_from_slice(&(!live.frozen_at).to_be_bytes());
+    key[8..].copy_from_slice(&digest.0.0);
+    key
 }
 
 fn live_intent(

@@ -1,6 +1,5 @@
 //! The jobs of the real process, and the filling of its caches.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,7 +11,7 @@ use redlatch_link::nodes::Nodes;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::GateVerdict;
-use redlatch_types::{Canonical, Digest, MissionNumber, Name};
+use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};
 
 use crate::config::RunnerConfig;
 use crate::measure::Measuring;
@@ -21,6 +20,8 @@ use crate::sandbox::Bubblewrap;
 
 /// How often an idle runner looks whether a commit has landed.
 const FILL_INTERVAL: Duration = Duration::from_secs(2);
+/// Most caches. The one whose check has passed least recently is dropped first.
+const CACHES_MAX: usize = 16;
 /// How long a job may take besides its command. After that another runner gets it.
 const OVERHEAD_MAX: Duration = Duration::from_secs(10 * 60);
 /// The files of a release may take longer: a second for this many bytes.
@@ -32,9 +33,18 @@ pub struct ClientWorker {
     sandbox: Bubblewrap,
     config: RunnerConfig,
     measuring: Measuring,
-    /// The passed jobs whose commits may land, by the digest of their check.
-    passed: Mutex<BTreeMap<Digest, ProvenJob>>,
+    /// The last passed job for each cache, the latest one last. Its commit may land.
+    passed: Mutex<Vec<Passed>>,
     busy: AtomicUsize,
+}
+
+/// The last job that has passed with one cache.
+#[derive(Clone)]
+struct Passed {
+    /// It names the commit that has filled the cache.
+    job: ProvenJob,
+    /// Whether the cache waits for the next head of its branch.
+    is_due: bool,
 }
 
 /// Counts a job for as long as it runs.
@@ -64,13 +74,34 @@ impl ClientWorker {
         }
     }
 
-    fn passed(&self) -> MutexGuard<'_, BTreeMap<Digest, ProvenJob>> {
+    fn passed(&self) -> MutexGuard<'_, Vec<Passed>> {
         self.passed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn cached_commit(passed: &[Passed], key: Digest) -> Option<Bytes> {
+        passed
+            .iter()
+            .find(|it| it.job.cache_key() == key)?
+            .job
+            .cached_commit
+            .clone()
+    }
+
+    /// Remembers that the job's commit may land, and then fill the cache.
+    fn await_landing(&self, mut job: ProvenJob) {
+        let (mut passed, key) = (self.passed(), job.cache_key());
+        job.cached_commit = Self::cached_commit(&passed, key);
+        passed.retain(|it| it.job.cache_key() != key);
+        passed.push(Passed { job, is_due: true });
+        if passed.len() > CACHES_MAX {
+            self.sandbox.drop_cache(&passed.remove(0).job.cache_key());
+        }
     }
 
     async fn check(&self, key: Vec<u8>) -> Result<bool, Failure> {
         let begun = Monotonic::now();
-        let proven = self.client.proven_job(key).await?;
+        let mut proven = self.client.proven_job(key).await?;
+        proven.cached_commit = Self::cached_commit(&self.passed(), proven.cache_key());
         let check = &proven.job.check;
         let verdict = within(
             check.time_limit_seconds,
@@ -80,7 +111,7 @@ impl ClientWorker {
         let microseconds = begun.elapsed().as_micros();
         tracing::info!(repository = %check.repository, check = %check.name, %verdict, microseconds, "reported a check");
         if verdict == GateVerdict::Passed && self.config.sandbox.cache {
-            self.passed().insert(check.digest(), proven);
+            self.await_landing(proven);
         }
         Ok(verdict == GateVerdict::Passed)
     }
@@ -117,33 +148,40 @@ impl ClientWorker {
         self.fill_caches().await;
     }
 
-    /// Runs each check that has passed here once more on the head of its branch, after that has moved. Begins only while
+    /// Runs each check that has passed here once more on the head of its branch, after a landing. Begins only while
     /// no job runs. Never returns.
     async fn fill_caches(&self) {
-        let mut filled: BTreeMap<Digest, String> = BTreeMap::new();
         loop {
             world::sleep(FILL_INTERVAL).await;
             let passed = self.passed().clone();
-            for (key, job) in passed {
-                let is_idle = self.busy.load(Ordering::Relaxed) == 0;
-                let head = is_idle
-                    .then(|| job.landed_commit().ok())
-                    .flatten()
-                    .flatten();
-                let is_new =
-                    |head: &String| filled.get(&key) != Some(head) && *head != job.base_commit();
-                let Some(head) = head.filter(is_new) else {
-                    continue;
-                };
-                self.passed().remove(&key);
-                match job.fill_cache(&head, &self.sandbox).await {
-                    Ok(verdict) => {
-                        tracing::info!(commit = head, %verdict, "ran a check to fill its cache")
-                    }
-                    Err(failure) => tracing::warn!(%failure, "cannot fill a cache"),
+            for Passed { job, .. } in passed.into_iter().filter(|it| it.is_due) {
+                if self.busy.load(Ordering::Relaxed) == 0
+                    && let Ok(Some(head)) = self.client.landed_head(&job).await
+                    && job.cached_commit.as_ref() != Some(&head)
+                {
+                    self.fill_cache(&job, head).await;
                 }
-                filled.insert(key, head);
             }
+        }
+    }
+
+    async fn fill_cache(&self, job: &ProvenJob, head: Bytes) {
+        let (key, commit) = (job.cache_key(), hex::encode(&head.0));
+        let ran = job.fill_cache(&commit, &self.sandbox).await;
+        let mut passed = self.passed();
+        let entry = passed.iter_mut().find(|it| it.job.cache_key() == key);
+        // Otherwise the cache may still hold what an undone commit has left.
+        let is_filled = entry.is_some() && matches!(ran, Ok(GateVerdict::Passed));
+        if let Some(entry) = entry {
+            entry.is_due = entry.job.job != job.job;
+            entry.job.cached_commit = is_filled.then_some(head);
+        }
+        if !is_filled {
+            self.sandbox.drop_cache(&key);
+        }
+        match ran {
+            Ok(verdict) => tracing::info!(commit, %verdict, "ran a check to fill its cache"),
+            Err(failure) => tracing::warn!(%failure, "cannot fill a cache"),
         }
     }
 }

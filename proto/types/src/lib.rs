@@ -43,6 +43,7 @@ pub mod pins;
 pub mod planted;
 pub mod policy;
 pub mod proven;
+pub mod reach;
 pub mod receipt;
 pub mod records;
 pub mod refusal;

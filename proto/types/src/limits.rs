@@ -73,8 +73,11 @@ pub const ADMISSION_LEVEL: u64 = 9;
 /// From this feature level on, a constitution names checks, the journal records their requests and
 /// results, and a mission proves what it delivers.
 pub const CHECK_LEVEL: u64 = 9;
+/// From this feature level on, a stop covers every place and party of an act, a rollback voids releases, and the journal
+/// keeps heads of protected refs only.
+pub const SCOPE_LEVEL: u64 = 10;
 /// The highest feature level whose records this build can read.
-pub const LATEST_LEVEL: u64 = ADMISSION_LEVEL;
+pub const LATEST_LEVEL: u64 = SCOPE_LEVEL;
 /// Lifetime of an admission.
 pub const ADMISSION_TTL_MS_MAX: u64 = 3_650 * DAY_MS;
 /// Bytes of the public file in an admission.

@@ -18,6 +18,7 @@ use minicbor::{Decode, Encode};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::limits::ADMISSION_LEVEL;
+use crate::reach::Reach;
 use crate::records::{RedScope, RedVerdictV1, SovereignActionIntentV1};
 
 /// A verb that a safety transaction may carry out. There are no others (M1-I30).
@@ -140,31 +141,28 @@ impl Mandate {
     /// Whether the mandate rolls back the effect of this intent, by the plan that the intent binds.
     ///
     /// A RED about one intent also freezes its proposer, but it rolls back only that intent. The
-    /// proposer's other effects stay, because nobody asked to undo them.
+    /// proposer's other effects stay, because nobody asked to undo them. A RED on a repository stops the
+    /// promotions of its releases, but undoes only effects in that repository.
     pub fn rolls_back(&self, intent: &SovereignActionIntentV1) -> bool {
         let is_intent = |scope: &RedScope| matches!(scope, RedScope::Intent(_));
         let names_intent = self.scopes.iter().any(is_intent);
-        let mut scopes = self.scopes.iter();
+        let scopes = self
+            .scopes
+            .iter()
+            .filter(|it| !names_intent || is_intent(it));
         self.verbs.contains(&NegativeVerb::Rollback)
-            && scopes.any(|scope| (!names_intent || is_intent(scope)) && covers(scope, intent))
+            && Reach::of_intent_at(intent, ADMISSION_LEVEL).meets(scopes)
     }
 
     /// Whether the mandate stops this intent.
     pub fn covers(&self, intent: &SovereignActionIntentV1) -> bool {
-        self.scopes.iter().any(|s| covers(s, intent))
+        Reach::of_intent(intent).meets(&self.scopes)
     }
 }
 
 /// Whether `scope` covers `intent`.
 pub fn covers(scope: &RedScope, intent: &SovereignActionIntentV1) -> bool {
-    match scope {
-        RedScope::Intent(digest) => intent.digest() == *digest,
-        RedScope::Mission(mission) => intent.mission_id_optional.as_ref() == Some(mission),
-        RedScope::Subject(subject) => intent.involves(subject),
-        RedScope::ActionClass(class) => intent.classes().any(|it| it == *class),
-        RedScope::Repository(name) => intent.payload.resource().realm() == name.as_str(),
-        RedScope::Everything => true,
-    }
+    Reach::of_intent(intent).contains(scope)
 }
 
 /// Computes the mandate of a RED.

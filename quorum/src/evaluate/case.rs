@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use redlatch_ballot::FrozenIntent;
-use redlatch_types::records::{AutonomyGrantV1, BlockV1, CheckV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{
+    AutonomyGrantV1, BlockV1, CheckV1, ProtectionV1, SovereignActionIntentV1, Text,
+};
 use redlatch_types::{Digest, PublicKey};
 
 /// One intent to judge. All of it is proven or this verifier's own data. Nothing relies on a single node.
@@ -26,6 +28,8 @@ pub struct Case {
     pub blocks: Vec<BlockV1>,
     /// Whether the constitution allows submodule entries in a landing's repository.
     pub allows_submodules: bool,
+    /// Which refs of a landing's repository are protected. `None` stands for all of them.
+    pub protection: Option<ProtectionV1>,
     /// This verifier's earlier ballots on similar intents.
     pub past: BallotHistory,
     /// A fresh random value. An answer that repeats it cannot be a replay.
@@ -44,9 +48,17 @@ impl Case {
             checks: Vec::new(),
             blocks: Vec::new(),
             allows_submodules: false,
+            protection: None,
             past: BallotHistory::default(),
             nonce: Digest::ZERO,
         }
+    }
+
+    /// Whether anyone can push to this ref of a landing's repository.
+    pub(crate) fn is_free(&self, reference: &str) -> bool {
+        self.protection
+            .as_ref()
+            .is_some_and(|it| !it.covers(reference))
     }
 
     /// The intent.

@@ -12,10 +12,10 @@ use redlatch_types::in_force::RootInForce;
 use redlatch_types::limits::{ADMISSION_LEVEL, APPROVAL_LEVEL, DAY_MS, PROOF_LEVEL};
 use redlatch_types::records::{
     AuthorityDecisionV1, AutonomyCapabilityV1, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    CommitMarkerV1, ConstitutionV1, GateReportV1, HumanApprovalV1, HumanKeyV1, OrganismKind,
-    OutcomeKind, OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1, ResourceRef,
-    RollbackOrderV1, RosterV1, SafetyActionIntentV1, SafetyKernelV1, SovereignActionIntentV1, Text,
-    grants_digest,
+    CommitMarkerV1, ConstitutionV1, GateReportV1, GitRef, HumanApprovalV1, HumanKeyV1,
+    OrganismKind, OutcomeKind, OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1,
+    ResourceRef, RollbackOrderV1, RosterV1, SafetyActionIntentV1, SafetyKernelV1,
+    SovereignActionIntentV1, Text, grants_digest,
 };
 use redlatch_types::{
     Bytes, Canonical, ChallengeId, Digest, EventId, GrantId, GroundNumber, HumanKeyId,
@@ -107,6 +107,10 @@ pub struct Authority {
     #[n(21)]
     #[cbor(skip_if = "Evidence::is_empty")]
     pub evidence: Evidence,
+    /// The branch and the commit of each landing that a stop has undone, the oldest first. Not encoded if empty.
+    #[n(22)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub undone: Vec<(GitRef, Bytes)>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,
@@ -270,6 +274,11 @@ pub struct Intent {
     /// The last step that the intent has made.
     #[n(2)]
     pub stage: IntentStage,
+    /// The persons who have approved it, or the runners on whose receipts a policy has decided. Not encoded if empty, as
+    /// it is below feature level 10.
+    #[n(3)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub deciders: Vec<SubjectId>,
 }
 
 /// The steps of an intent. Each step needs an entry of its own.
@@ -515,6 +524,11 @@ impl Authority {
     /// The scope that a signed record needs now. `None` before genesis.
     pub fn scope(&self) -> Option<Scope> {
         self.governance.as_ref().map(Governance::scope)
+    }
+
+    /// The feature level. 0 before genesis.
+    pub fn feature_level(&self) -> u64 {
+        self.governance.as_ref().map_or(0, |it| it.feature_level)
     }
 
     /// Age of the last proof of the stop path at `now`, in milliseconds. `None` below the feature

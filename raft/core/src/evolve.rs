@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::event::{Accepted, Authorized, Basis, ChainPlace, Event, Ground, Origination};
-use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL};
+use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::{
     AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, GenesisV1,
     HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1,
@@ -24,7 +24,8 @@ use crate::authority::{
     Intent, IntentStage, Latch, LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer,
     Resource, Rollback, Transaction, TransactionStage,
 };
-use crate::{checks, evidence, gates, intent_index, mission};
+use crate::planted::Bug;
+use crate::{checks, evidence, gates, heads, intent_index, mission};
 
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
@@ -83,11 +84,17 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::QuorumKeyActivated(epoch, key, it, _) => key_activated(state, *epoch, *key, *it),
         // The epoch that is published in the same entry also says that there is no key.
         Event::QuorumKeyVoided(_) => govern(state, |it| it.quorum_key = None),
-        Event::ConstitutionAmended(new) => checks::amended(state, new),
+        Event::ConstitutionAmended(new) => {
+            checks::amended(state, new);
+            heads::forget_free(state);
+        }
         Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
             govern(state, |it| it.roster = (**roster).clone());
         }
-        Event::FeatureLevelRaised(level, _) => govern(state, |it| it.feature_level = *level),
+        Event::FeatureLevelRaised(level, _) => {
+            govern(state, |it| it.feature_level = *level);
+            heads::forget_free(state);
+        }
         Event::EpochPublished(epoch) => govern(state, |it| it.epoch = (**epoch).clone()),
         Event::SubjectChanged(subject) => govern(state, |it| subject_changed(it, subject)),
         Event::HumanKeyChanged(key) => govern(state, |it| human_key_changed(it, key)),
@@ -118,6 +125,7 @@ fn frozen(
         intent: intent.clone(),
         frozen_at: state.clock.state_time,
         stage: IntentStage::Frozen,
+        deciders: Vec::new(),
     };
     state.intents.insert(*digest, live);
     intent_index::update(state, digest);
@@ -155,7 +163,9 @@ fn authorized(state: &mut Authority, body: &Authorized) {
     if let Basis::Human(_, approvals) = &body.basis {
         use_up_approvals(state, &digest, approvals);
     }
+    let deciders = deciders(state, &body.basis);
     if let Some(intent) = state.intents.get_mut(&digest) {
+        intent.deciders = deciders;
         intent.stage = IntentStage::Authorized(Box::new(Permit {
             decision: body.decision.clone(),
             capability: body.capability.clone(),
@@ -163,6 +173,29 @@ fn authorized(state: &mut Authority, body: &Authorized) {
         }));
     }
     intent_index::update(state, &digest);
+}
+
+/// The subjects on whose word a decision rests. Verifiers are no subjects.
+fn deciders(state: &Authority, basis: &Basis) -> Vec<SubjectId> {
+    let Some(governance) = state
+        .governance
+        .as_ref()
+        .filter(|it| it.feature_level >= SCOPE_LEVEL)
+    else {
+        return Vec::new();
+    };
+    match basis {
+        Basis::Human(decision, _) if !Bug::StoppedPersonDecides.planted() => {
+            decision.approvers.clone()
+        }
+        Basis::Policy(_, receipts) => {
+            let runners = receipts
+                .iter()
+                .filter_map(|it| governance.subject_by_key(&it.key));
+            runners.map(|it| it.subject_id.clone()).collect()
+        }
+        Basis::Human(..) | Basis::Quorum(_) => Vec::new(),
+    }
 }
 
 fn committed(state: &mut Authority, marker: &CommitMarkerV1) {
@@ -253,6 +286,7 @@ fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
         answer: None,
     };
     state.rollbacks.insert(order.transaction_id, ordered);
+    heads::rollback_ordered(state, order);
 }
 
 fn stop_finished(state: &mut Authority, number: LatchNumber, id: TransactionId) {
@@ -304,7 +338,9 @@ fn latched(state: &mut Authority, receipt: &RedLatchReceiptV1, ground: &Ground) 
 fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
     state.grounds.retain(|number, _| !grounds.contains(number));
     // The cause of the stop may have been a runner, so every check runs again.
-    state.checks.clear();
+    if !Bug::ResultOutlivesStop.planted() {
+        state.checks.clear();
+    }
     // Forget answered rollbacks whose ground is reset. A rollback without an answer is still due.
     let mut rollbacks = std::mem::take(&mut state.rollbacks);
     rollbacks.retain(|_, it| it.answer.is_none() || state.is_frozen_by(it.order.latch_epoch));
@@ -669,16 +705,14 @@ fn effect_reported(state: &mut Authority, id: &TransactionId, outcome: OutcomeKi
     }
     if outcome == OutcomeKind::Done {
         checks::landed(state, &intent);
+        heads::landed(state, id);
     }
     release(state, id);
     let Some(intent) = state.intents.get(&intent) else {
         return;
     };
     let resource = intent.intent.payload.resource().id();
-    if let Some(resource) = state.resources.get_mut(&resource) {
-        resource.head = Some(head.clone());
-        resource.store_version += 1;
-    }
+    heads::moved(state, &resource, head);
 }
 
 /// Records the executor's answer to a rollback. After `done` the next landing starts from the
@@ -699,10 +733,7 @@ fn rolled_back(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, 
             *effect = EffectStage::RolledBack(now);
             intent_index::update(state, &order.intent_digest);
         }
-        if let Some(resource) = state.resources.get_mut(&order.resource.id()) {
-            resource.head = Some(head.clone());
-            resource.store_version += 1;
-        }
+        heads::moved(state, &order.resource.id(), head);
     }
     // Persons have already reset the ground, so the order is not needed after this answer.
     if !state.is_frozen_by(order.latch_epoch) {

@@ -17,11 +17,6 @@ impl Authority {
         self.gates.get(repository).is_some_and(|it| it.is_relay)
     }
 
-    /// The journal's head of a ref. `None` before its first landing.
-    pub fn head_of(&self, reference: &GitRef) -> Option<&Bytes> {
-        self.resources.get(&reference.id())?.head.as_ref()
-    }
-
     /// Whether the gate may be moving a ref: a claim has no outcome, or a rollback is neither done nor reset.
     pub fn is_moving(&self, reference: &GitRef) -> bool {
         let id = reference.id();
@@ -149,8 +144,5 @@ pub(crate) fn reported(state: &mut Authority, report: &GateReportV1) {
 
 /// Gives a ref its adopted head.
 pub(crate) fn adopted(state: &mut Authority, moved: &LandPayload) {
-    if let Some(resource) = state.resources.get_mut(&moved.resource.id()) {
-        resource.head = Some(moved.new.clone());
-        resource.store_version += 1;
-    }
+    crate::heads::moved(state, &moved.resource.id(), &moved.new);
 }

@@ -6,6 +6,20 @@ redlatch_types::planted_bugs! {
     pub enum Bug {
         /// A RED about a subject stops nothing.
         SubjectUnfenced,
+        /// A RED on a repository does not stop the promotion of its release.
+        SourceUnfenced,
+        /// A stopped person approves, confirms and judges.
+        StoppedPersonDecides,
+        /// A stopped runner proves a mission's step.
+        StoppedRunnerProves,
+        /// A RED on a repository does not stop the missions that work in it.
+        MissionIgnoresRepository,
+        /// A check's result from before a stop counts after the reset.
+        ResultOutlivesStop,
+        /// A commit is released after a stop has undone its landing.
+        UndoneIsReleased,
+        /// The head of a free branch counts as a base.
+        FreeHeadIsBase,
         /// A repeat of the last RED is latched again.
         RedLatchedAgain,
         /// A clock reading counts although it names an earlier tick.

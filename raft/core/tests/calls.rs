@@ -7,7 +7,7 @@ use redlatch_types::*;
 
 use super::world::*;
 
-fn call(path: &str) -> CallPayload {
+pub(super) fn call(path: &str) -> CallPayload {
     let argument = |name| CallArgumentV1 {
         name: Text::lossy(name),
         value: Text::lossy("1"),
@@ -28,7 +28,7 @@ fn call(path: &str) -> CallPayload {
     )
 }
 
-fn proposal(world: &World, payload: CallPayload, grant: Option<GrantId>) -> ProposalV1 {
+pub(super) fn proposal(world: &World, payload: CallPayload, grant: Option<GrantId>) -> ProposalV1 {
     ProposalV1 {
         payload: ActionPayload::Call(Box::new(payload)),
         applicable_grant_id: grant,

@@ -33,7 +33,7 @@ fn candidate(world: &World) -> Digest {
     payload.candidate_digest()
 }
 
-fn prove_tests(world: &mut World, mission: MissionNumber) {
+pub(super) fn prove_tests(world: &mut World, mission: MissionNumber) {
     let claimed = candidate(world);
     world.claim_value(mission, claimed);
     let receipt = world.command_passed(mission, "make test");
@@ -51,13 +51,13 @@ fn prove_tool(world: &mut World, mission: MissionNumber) {
 }
 
 /// Proves the readiness of [`brief_with_readiness`].
-fn prove_readiness(world: &mut World, mission: MissionNumber) {
+pub(super) fn prove_readiness(world: &mut World, mission: MissionNumber) {
     prove_tool(world, mission);
     alice_says(world, mission, MissionDecision::Approve);
 }
 
 /// Alice's answer, which must be accepted.
-fn alice_says(world: &mut World, mission: MissionNumber, decision: MissionDecision) {
+pub(super) fn alice_says(world: &mut World, mission: MissionNumber, decision: MissionDecision) {
     let answer = world.alice_answers(mission, decision);
     world.ok(answer);
 }
@@ -69,7 +69,7 @@ fn prove_reset(world: &mut World, mission: MissionNumber) {
 }
 
 /// Proves all steps of [`brief`].
-fn prove_all(world: &mut World, mission: MissionNumber) {
+pub(super) fn prove_all(world: &mut World, mission: MissionNumber) {
     world.land_for(mission, NO_COMMIT, 1);
     prove_tests(world, mission);
     alice_says(world, mission, MissionDecision::Approve);

@@ -7,14 +7,21 @@ use redlatch_journal::planted::Bug;
 
 use super::{
     added_pins, admissions, authorize, bindings, blocks, boot, checks, deciders, declines, gates,
-    genesis, governance, human, invariants, laws, missions, passkeys, positive, proof,
-    recorded_approvals, recovery, red, rollback, root,
+    genesis, governance, heads, human, invariants, laws, missions, passkeys, positive, proof,
+    recorded_approvals, recovery, red, rollback, root, scope,
 };
 
 /// The test that must fail with this bug.
 fn noticed_by(bug: Bug) -> fn() {
     match bug {
         Bug::ActivationUnfenced => governance::a_latch_stops_an_activation_and_the_new_epoch_voids_it,
+        Bug::SourceUnfenced | Bug::MissionIgnoresRepository | Bug::StoppedRunnerProves => {
+            scope::every_scope_stops_exactly_the_commands_that_it_reaches
+        }
+        Bug::StoppedPersonDecides => scope::a_stopped_person_declines_and_approves_nothing,
+        Bug::ResultOutlivesStop => scope::a_result_from_before_the_stop_of_its_runner_never_counts,
+        Bug::UndoneIsReleased => heads::a_rollback_voids_the_open_release_and_later_ones_of_its_commit,
+        Bug::FreeHeadIsBase => heads::a_free_branch_has_no_head_and_is_no_base,
         Bug::ActivatedBeforeItsTime => governance::m1_i18_a_mode_is_active_only_by_its_activation,
         Bug::RotationEndsBallots => {
             governance::a_planned_key_rotation_waits_up_to_ten_minutes_for_open_ballots
@@ -338,6 +345,13 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
     match bug {
         Bug::AnyCapabilityPrepares => &["M1-I2", "M1-I13"],
         Bug::PreparedIsEnough => &["M1-I28", "M1-L9"],
+        Bug::SourceUnfenced
+        | Bug::MissionIgnoresRepository
+        | Bug::StoppedRunnerProves
+        | Bug::StoppedPersonDecides => &["M1-L4"],
+        Bug::ResultOutlivesStop => &["M1-I14"],
+        Bug::UndoneIsReleased => &["M1-I34"],
+        Bug::FreeHeadIsBase => &["M1-I27"],
         Bug::AnyIngressServes => &["M1-I3"],
         Bug::EmptyListAllows => &["M1-I8"],
         Bug::ModeWithoutGates => &["M1-I18", "M1-L14"],

@@ -69,6 +69,8 @@ pub enum Cache {
     Copy(Digest),
     /// It gets a copy, which becomes the cache if the command passes. Only for a commit that has landed.
     Fill(Digest),
+    /// The same, but the old cache is dropped first.
+    Replace(Digest),
 }
 
 /// How a command has ended.
@@ -177,19 +179,31 @@ impl<'a> Workspace<'a> {
             .collect())
     }
 
-    /// Whether the commit has landed on a branch.
+    /// Whether the commit has landed on a branch. If the journal has a head for it, the commit must also have landed there:
+    /// the branch may have moved without its gate.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not give the branch.
-    pub(crate) fn is_on(&self, reference: &str) -> Result<bool, Failure> {
+    pub(crate) fn is_on(
+        &self,
+        reference: &str,
+        journal_head: Option<&Bytes>,
+    ) -> Result<bool, Failure> {
         let ((id, format), repo) = (&self.commit, &self.attest.repo);
         let listed = source::refs(repo, &[reference.to_owned()])?;
         let Some((_, head)) = listed.iter().find(|(name, _)| name == reference) else {
             return Ok(false);
         };
         checkout::fetch(self.git.folder(), repo, head, &Reporter::default())?;
-        let head = self.git.resolve(head, *format)?;
-        Ok(self.git.commit(id, *format).is_ok() && self.git.is_ancestor(id, &head)?)
+        let head = Bytes(self.git.resolve(head, *format)?.bytes().to_vec());
+        let commit = Bytes(id.bytes().to_vec());
+        Ok(self.git.has_landed(&commit, &head)?
+            && journal_head.map_or(Ok(true), |it| self.git.has_landed(&commit, it))?)
+    }
+
+    /// Whether what a check has left on one commit may serve at a later head of its branch.
+    pub(crate) fn may_reuse(&self, cached: Option<&Bytes>, head: &Bytes) -> bool {
+        cached.is_some_and(|it| self.git.has_landed(it, head).unwrap_or(false))
     }
 
     /// The blocks in the commit, which differs from its base in these paths.

@@ -5,9 +5,8 @@ use redlatch_journal::evidence::{self, Ledger, percent};
 use redlatch_journal::registry::alone_from;
 use redlatch_model::view;
 use redlatch_types::limits::EVIDENCE_LEVEL;
-use redlatch_types::records::{
-    ActionPayload, CaseRole, EvidenceRuleV1, MetricSpecV1, Mode, RedScope, Tier,
-};
+use redlatch_types::reach::Reach;
+use redlatch_types::records::{ActionPayload, CaseRole, EvidenceRuleV1, MetricSpecV1, Mode, Tier};
 use redlatch_types::time::rfc3339;
 
 use crate::answer::{Autonomy, EvidenceRule, MetricSpec, Standing};
@@ -151,18 +150,13 @@ impl Context<'_> {
         let stored = row.grant.as_ref().ok_or("it has no grant")?;
         let (tier, mode) = alone_from(row.action).ok_or("persons always decide this action")?;
         let (grant, active) = (&stored.grant, self.rules.epoch.active_mode);
-        let scopes = [
-            RedScope::Everything,
-            RedScope::Subject(row.subject.clone()),
-            RedScope::Repository(row.resources.repository.clone()),
-            RedScope::ActionClass(row.action),
-        ];
-        let is_stopped = self
-            .rules
-            .grounds
-            .iter()
-            .flat_map(|it| &it.scopes)
-            .any(|it| scopes.contains(it));
+        let reach = Reach {
+            classes: vec![row.action],
+            realms: vec![row.resources.repository.clone()],
+            parties: vec![row.subject.clone()],
+            ..Reach::default()
+        };
+        let is_stopped = self.rules.grounds.iter().any(|it| reach.meets(&it.scopes));
         let canary = stored.canary_optional.filter(|it| !it.has_ended(self.now));
         Err(if is_stopped {
             "a stop covers it".to_owned()

@@ -30,8 +30,6 @@ const OUTAGE_WAIT: Duration = Duration::from_secs(30);
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a request is valid, in state time.
 const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
-/// Most branches from which a new branch may have begun.
-const BRANCHES_MAX: usize = 64;
 
 /// The passed checks of a landing.
 #[derive(Default)]
@@ -82,7 +80,7 @@ pub(super) async fn collect(
         .hint("redlatch constitution lists the checks"));
     }
     let base = match plan.land.old.0.is_empty() && in_force.feature_level >= CHECK_LEVEL {
-        true => base(client, plan, &required).await?,
+        true => base(client, plan, in_force, &required).await?,
         false => None,
     };
     let checked = Checked {
@@ -113,10 +111,12 @@ pub(super) async fn collect(
     Ok(collector.checked)
 }
 
-/// The nearest branch from which a new branch may begin: the journal knows its head, and it needs the same checks.
+/// The nearest protected branch from which a new branch may begin: the journal knows its head, and it needs the same
+/// checks.
 async fn base(
     client: &Client,
     plan: &Plan<'_>,
+    in_force: &InForce,
     required: &[&CheckV1],
 ) -> Result<Option<BaseV1>, Failure> {
     let listed =
@@ -129,10 +129,9 @@ async fn base(
             repository: plan.land.resource.repository.clone(),
             reference: Text::new(name).ok()?,
         };
-        required
-            .iter()
-            .all(|it| it.covers(&branch))
-            .then_some((head, branch))
+        let counts =
+            in_force.constitution.protects(&branch) && required.iter().all(|it| it.covers(&branch));
+        counts.then_some((head, branch))
     });
     // The clone may lack a head. Such a branch comes last.
     let distance = |head: &str| {
@@ -144,12 +143,10 @@ async fn base(
             .and_then(|it| it.parse().ok())
             .unwrap_or(u64::MAX)
     };
-    let mut branches: Vec<_> = branches
-        .take(BRANCHES_MAX)
-        .map(|(head, it)| (distance(head), it))
-        .collect();
+    let mut branches: Vec<_> = branches.map(|(head, it)| (distance(head), it)).collect();
     branches.sort();
     for (_, branch) in branches {
+        client.restart_deadline();
         let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
         match state.await?.head {
             Some(head) if !head.is_empty() => {

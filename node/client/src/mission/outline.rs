@@ -95,6 +95,7 @@ pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String
         | MissionChange::BranchParked(_)
         | MissionChange::BranchUnblocked(_)
         | MissionChange::ProofVoided(_)
+        | MissionChange::Distrusted(_)
         | MissionChange::Repeated(..) => false,
         _ => true,
     };

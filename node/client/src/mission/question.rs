@@ -382,6 +382,7 @@ pub(super) mod tests {
             path: is_open.then_some(position).into_iter().collect(),
             branches: BTreeMap::new(),
             last_branch: 0,
+            provers: BTreeSet::new(),
             ended_branches: Digest::ZERO,
             budget: 0,
             spent: 0,

@@ -611,6 +611,9 @@ pub(super) fn event_note(event: &MissionEventV1) -> String {
         (_, MissionChange::Repeated(step, _)) => {
             format!("step {} must pass on the landed commit", step + 1)
         }
+        (_, MissionChange::Distrusted(party)) => {
+            format!("a stop has voided the unused word of {party}")
+        }
         (_, MissionChange::Run(..)) => runs::note(event).unwrap_or_default(),
         (_, MissionChange::Assigned(agent)) => agent.to_string(),
         (MissionBasis::Journal, MissionChange::BranchOpened(branch, _)) => runs::stall_of(branch)

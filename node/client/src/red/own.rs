@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
-use redlatch_types::MissionNumber;
-use redlatch_types::records::{ActionClass, ClientIdentityV1, RedScope};
+use redlatch_types::reach::Reach;
+use redlatch_types::records::RedScope;
 
 use crate::client::Client;
 use crate::failure::Failure;
@@ -38,11 +38,12 @@ impl Client {
             return Ok(Some(OwnStop::Covers("everything is frozen".to_owned())));
         }
         let scopes = || rules.grounds.iter().flat_map(|it| &it.scopes);
-        let mut missions = Vec::new();
+        let mut reach = Reach::of_subject(&signer.subject);
         if scopes().any(|it| matches!(it, RedScope::Mission(_))) {
-            missions = client.missions_of(&signer.subject.subject_id).await?;
+            let missions = client.missions_of(&signer.subject.subject_id).await?;
+            reach.missions.extend(missions.iter().map(|it| it.id()));
         }
-        let covering = scopes().find(|it| covers(it, &signer.subject, &missions));
+        let covering = scopes().find(|it| reach.contains(it));
         let covering = covering.map(|it| OwnStop::Covers(format!("{it} is frozen")));
         Ok(covering.or(is_pending.then_some(OwnStop::Pending)))
     }
@@ -62,15 +63,4 @@ async fn has_pending_red(client: &Client) -> Result<bool, Failure> {
         world::sleep(RETRY_PAUSE).await;
     }
     Err(Failure::new(ExitCode::Unavailable, "no node answers"))
-}
-
-fn covers(scope: &RedScope, subject: &ClientIdentityV1, missions: &[MissionNumber]) -> bool {
-    match scope {
-        RedScope::Everything => true,
-        RedScope::Subject(stopped) => *stopped == subject.subject_id,
-        RedScope::Repository(stopped) => subject.scopes.contains(stopped),
-        RedScope::ActionClass(stopped) => *stopped == ActionClass::Land,
-        RedScope::Mission(stopped) => missions.iter().any(|it| it.id() == *stopped),
-        RedScope::Intent(_) => false,
-    }
 }

@@ -24,6 +24,7 @@ use crate::environment::blocking;
 use crate::escape;
 use crate::failure::{Failure, usage};
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
+use crate::landed::not_landed;
 use crate::progress::Reporter;
 
 const PROVENANCE_FILE: &str = "provenance.intoto.json";
@@ -57,6 +58,7 @@ pub(super) async fn candidate(
     let remote = Remote::find(client, (&signer, &rules), &clone, repository, "")?;
     let work = tempfile::tempdir().map_err(GitError::Start)?;
     let url = clone::url(&clone, &remote.address);
+    client.protected_head(&terms.branch).await?;
     let fresh = fetch_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
     let root = match &brief.build {
         Some(command) => {
@@ -106,7 +108,7 @@ pub(super) async fn candidate(
     Ok(manifest)
 }
 
-/// Fetches the branch into a new clone below `work`. Refuses a commit that the branch does not contain.
+/// Fetches the branch into a new clone below `work`. Refuses a commit that has not landed there.
 fn fetch_landed(
     work: &Path,
     url: &str,
@@ -123,18 +125,11 @@ fn fetch_landed(
         &format!("{}:{landed}", branch.reference),
         reporter,
     )?;
-    if git
-        .output(&["merge-base", "--is-ancestor", &commit.to_string(), landed])?
-        .status
-        .success()
-    {
-        return Ok(git);
+    let [id, head] = [commit, &git.resolve(landed, *format)?].map(|it| Bytes(it.bytes().to_vec()));
+    match git.has_landed(&id, &head)? {
+        true => Ok(git),
+        false => Err(not_landed(&commit.to_string(), branch)),
     }
-    let text = format!(
-        "commit {commit} has not landed on {} of {}",
-        branch.reference, branch.repository
-    );
-    Err(usage(&text).hint("land it first, or name a landed one with --commit"))
 }
 
 /// Runs the build in `tree`. Its output goes through a file, because a daemon that it starts would keep a pipe open.

@@ -2,7 +2,8 @@
 
 use redlatch_journal::evidence::{Candidate, Missing};
 use redlatch_link::exit::ExitCode;
-use redlatch_types::records::{ActionClass, ManifestV1, MissionChange, RedScope, ReleaseChannel};
+use redlatch_types::reach::Reach;
+use redlatch_types::records::{ManifestV1, MissionChange, ReleaseChannel};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::candidates;
@@ -59,7 +60,8 @@ impl Stage {
         if matches!(
             summary.stopped_by.parse(),
             Ok(Refusal::RedLatched | Refusal::Frozen)
-        ) || is_stopped(&rules, manifest)
+        ) || Reach::of_release(&manifest.terms)
+            .meets(rules.grounds.iter().flat_map(|it| &it.scopes))
         {
             let failure = Failure::of_refusal(Refusal::RedLatched, "a stop covers the release");
             return Ok(Stage::Blocked(failure.hint(
@@ -127,19 +129,6 @@ async fn is_rolled_back(client: &Client, mission: MissionNumber) -> Result<bool,
     Ok(events
         .iter()
         .any(|it| matches!(it.change, MissionChange::ProofVoided(_))))
-}
-
-/// Whether a stop keeps the gates from running, although it does not cover the mission.
-fn is_stopped(rules: &InForce, manifest: &ManifestV1) -> bool {
-    let terms = &manifest.terms;
-    rules
-        .grounds
-        .iter()
-        .flat_map(|it| &it.scopes)
-        .any(|scope| match scope {
-            RedScope::Repository(it) => [&terms.realm, &terms.branch.repository].contains(&it),
-            other => *other == RedScope::ActionClass(ActionClass::ReleasePromote),
-        })
 }
 
 /// `None` once the required gates and the review have passed.

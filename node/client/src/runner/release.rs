@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::summary::manifest_terms;
+use redlatch_link::exit::ExitCode;
 use redlatch_link::file::FileError;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
@@ -23,8 +24,9 @@ use crate::attest::{Artifacts, Attest, Cache, Sandbox};
 use crate::checks::{log_end, read_log};
 use crate::client::{Client, Signer};
 use crate::duty::{Remark, through_outage, unproven};
-use crate::failure::{Failure, usage};
+use crate::failure::Failure;
 use crate::git::Git;
+use crate::landed::not_landed;
 use crate::mission::facts::MissionFacts;
 
 /// How long a failed fetch is repeated. The effector may learn of a candidate later than this service.
@@ -128,12 +130,13 @@ impl ProvenRelease {
             terms.time_limit_seconds,
         );
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
-        let artifacts = match workspace.is_on(branch.reference.as_str())? {
-            true => self.fetch_files(workspace.folder.path()).await?,
-            false => Err(usage(&format!(
-                "commit {commit} has not landed on {}",
-                branch.reference
-            ))),
+        let artifacts = match self.client.for_call().await?.protected_head(branch).await {
+            Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => {
+                self.fetch_files(workspace.folder.path()).await?
+            }
+            Ok(_) => Err(not_landed(&commit, branch)),
+            Err(failure) if failure.code == ExitCode::Usage => Err(failure),
+            Err(failure) => return Err(failure),
         };
         workspace.artifacts = artifacts.as_ref().ok().cloned();
         let (mut receipt, log) = workspace.run(None, artifacts.err(), Cache::None).await?;

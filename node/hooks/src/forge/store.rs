@@ -438,11 +438,7 @@ impl Forge for Store {
         if head.is_empty() || !self.has_same_files(&head, &order.new.0)? {
             return Ok(());
         }
-        let (old, new) = (hex::encode(&order.old.0), hex::encode(&order.new.0));
-        let message = format!(
-            "Undo {new}\n\nThe stop with latch {} has ordered the files of {old}.",
-            order.latch_epoch
-        );
+        let message = order.revert_message();
         self.push_one((
             reference.as_str(),
             &head,

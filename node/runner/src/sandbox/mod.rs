@@ -223,6 +223,15 @@ impl Bubblewrap {
         })
     }
 
+    /// Drops a cache.
+    pub(crate) fn drop_cache(&self, key: &Digest) {
+        self.0
+            .caches
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(key);
+    }
+
     /// A checkout of this process or of an earlier one whose name begins with `prefix`.
     pub(crate) fn leftover(&self, prefix: &str) -> Result<Option<PathBuf>, FileError> {
         let list = |folder: &Path| {
@@ -249,10 +258,13 @@ impl Bubblewrap {
 impl Shared {
     fn run(&self, program: &Program, is_cancelled: &AtomicBool) -> io::Result<TaskEnd> {
         let caches = || self.caches.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Cache::Replace(key) = program.cache {
+            caches().remove(&key);
+        }
         let (filled, next) = match program.cache {
             Cache::None => (None, None),
             Cache::Copy(key) => (caches().get(&key).cloned(), None),
-            Cache::Fill(key) => (
+            Cache::Fill(key) | Cache::Replace(key) => (
                 caches().get(&key).cloned(),
                 Some((key, tempfile::tempdir_in(self.folder.path())?)),
             ),

@@ -158,6 +158,7 @@ fn only_a_passed_run_that_fills_the_cache_changes_it() {
     run("echo failed >~/kept; false", Cache::Fill(key));
     assert_eq!(run("cat ~/kept", Cache::Copy(key)), "landed\n");
     assert_eq!(run("ls ~", Cache::Copy(Digest::of(b"another check"))), "");
+    assert_eq!(run("ls ~", Cache::Replace(key)), "");
 }
 
 #[test]

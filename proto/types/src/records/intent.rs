@@ -199,6 +199,11 @@ impl SovereignActionIntentV1 {
 
     /// Whether `subject` has a role in this intent that excludes voting on it (M1-I12).
     pub fn involves(&self, subject: &SubjectId) -> bool {
+        self.roles().any(|it| it == subject)
+    }
+
+    /// The subjects that propose or execute the action, or gain from it.
+    pub fn roles(&self) -> impl Iterator<Item = &SubjectId> {
         [
             Some(&self.decision_subject_id),
             Some(&self.caller_subject_id),
@@ -209,7 +214,6 @@ impl SovereignActionIntentV1 {
         .into_iter()
         .flatten()
         .chain(self.payload.beneficiaries())
-        .any(|s| s == subject)
     }
 
     /// The class of the action, and those of its [parts](ActionPayload::parts).

@@ -232,6 +232,9 @@ pub enum MissionChange {
     /// The command has a work note. Nothing else changes.
     #[n(22)]
     Noted,
+    /// A stop names this party, so its proofs, confirmations and sealed answers that the mission has not used are void.
+    #[n(23)]
+    Distrusted(#[n(0)] SubjectId),
 }
 
 impl MissionChange {
@@ -260,6 +263,7 @@ impl MissionChange {
             MissionChange::Repeated(..) => "repeated",
             MissionChange::Run(_, change) => change.word(),
             MissionChange::Noted => "noted",
+            MissionChange::Distrusted(..) => "distrusted",
         }
     }
 
@@ -286,6 +290,7 @@ impl MissionChange {
             | MissionChange::Failed(..)
             | MissionChange::Repeated(..)
             | MissionChange::Noted
+            | MissionChange::Distrusted(..)
             | MissionChange::Declined(..) => false,
         }
     }

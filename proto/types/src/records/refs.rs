@@ -73,6 +73,12 @@ impl ProtectionV1 {
 }
 
 impl ConstitutionV1 {
+    /// Whether only a decision moves this ref.
+    pub fn protects(&self, reference: &GitRef) -> bool {
+        self.protection_of(&reference.repository)
+            .covers(reference.reference.as_str())
+    }
+
     /// The protection of a repository. Unless persons have decided otherwise, it covers all refs.
     pub fn protection_of(&self, repository: &Name) -> ProtectionV1 {
         let decided = self

@@ -99,6 +99,28 @@ impl RollbackOrderV1 {
         Reverse((self.compensated_marker, self.marker))
     }
 
+    /// The message of the commit by which a relay undoes a landing. Runners find undone commits by this message, so it
+    /// never changes.
+    pub fn revert_message(&self) -> String {
+        let (old, new) = (hex::encode(&self.old.0), hex::encode(&self.new.0));
+        format!(
+            "Undo {new}\n\nThe stop with latch {} has ordered the files of {old}.",
+            self.latch_epoch
+        )
+    }
+
+    /// The old and the new commit of the undone landing, if `message` is a [revert's](Self::revert_message).
+    pub fn reverted_by(message: &str) -> Option<(Bytes, Bytes)> {
+        let (new, rest) = message
+            .strip_prefix("Undo ")?
+            .split_once("\n\nThe stop with latch ")?;
+        let (_, old) = rest
+            .trim_end()
+            .strip_suffix('.')?
+            .split_once(" has ordered the files of ")?;
+        Some((Bytes(hex::decode(old).ok()?), Bytes(hex::decode(new).ok()?)))
+    }
+
     /// Digest of the order. The executor's answer names it instead of a claim.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())

@@ -703,7 +703,7 @@ enums! {
         Drafted(_), Readied(_, _), Confirmed(_, _), Opened, Claimed(_, _), Proven(_), Landed(_),
         Advanced(_), BranchOpened(_, _), BranchJoined(_), BranchEntered(_, _), BranchParked(_),
         BranchUnblocked(_), ProofVoided(_), Spent(_), Assigned(_), Closed(_), Declined(_),
-        Failed(_), Repeated(_, _), Run(_, _), Noted,
+        Failed(_), Repeated(_, _), Run(_, _), Noted, Distrusted(_),
     }
     Accepted {
         Bootstrapped, Ticked(_, _), QuorumKeyActivated(_), Frozen(_), Authorized(_), Prepared(_),

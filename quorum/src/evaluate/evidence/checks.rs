@@ -16,6 +16,15 @@ pub(super) async fn judge(
 ) -> Result<(), String> {
     let intent = case.intent();
     let base = land.base_commit(intent.base_optional.as_ref());
+    if let Some(free) = intent
+        .base_optional
+        .as_ref()
+        .filter(|it| case.is_free(it.reference.as_str()))
+    {
+        report
+            .against
+            .push(format!("the base {} is not protected", free.reference));
+    }
     let paths = quarantine
         .paths_against_base(intent, landing, &base.0)
         .await?;

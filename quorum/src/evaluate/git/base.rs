@@ -20,7 +20,7 @@ pub(in crate::evaluate) struct Patch {
 
 impl Quarantine {
     /// The commit at which a new branch leaves the branch that its intent names, or else the default branch. `None` if
-    /// there is none, so that the whole tree counts as changed. The candidate must be fetched.
+    /// there is none or if that branch is free, so that the whole tree counts as changed. The candidate must be fetched.
     ///
     /// Without named checks the journal accepts any branch as a base, so the proposer's choice does not count.
     pub(in crate::evaluate) async fn fork_point(
@@ -30,8 +30,15 @@ impl Quarantine {
     ) -> Option<ObjectId> {
         let named = case.intent().base_optional.as_ref();
         let named = named.filter(|_| !case.checks.is_empty());
-        let reference = named.map_or("HEAD", |it| it.reference.as_str());
-        let present = self.branch(new.format(), reference).await.ok()?;
+        let reference = match named {
+            Some(named) => named.reference.to_string(),
+            None if case.protection.is_some() => self.default_branch(new.format()).await?,
+            None => "HEAD".to_owned(),
+        };
+        if case.is_free(&reference) {
+            return None;
+        }
+        let present = self.branch(new.format(), &reference).await.ok()?;
         let head = named.map_or(Some(present), |it| ObjectId::new(&it.head.0))?;
         let arguments = ["merge-base", &head.to_string(), &new.to_string()].map(str::to_owned);
         let found = self

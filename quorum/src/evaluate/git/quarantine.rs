@@ -251,6 +251,26 @@ impl Quarantine {
         ObjectId::of_line(&head.stdout).ok_or(GitFault::Unreadable("rev-parse"))
     }
 
+    /// The full name of the default branch. `None` if the source does not say it.
+    pub(super) async fn default_branch(&self, format: ObjectFormat) -> Option<String> {
+        let git = Git {
+            variables: self.host.variables().ok()?,
+            ..self.git(format).await.ok()?
+        };
+        let listed = git
+            .run(
+                "ls-remote",
+                &["ls-remote", "--symref", "--", &self.config.source, "HEAD"],
+            )
+            .await
+            .ok()?;
+        let listed = String::from_utf8_lossy(&listed.stdout);
+        let name = listed
+            .lines()
+            .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))?;
+        Some(name.to_owned())
+    }
+
     /// Git in the clone of an object format.
     pub(super) async fn git(&self, format: ObjectFormat) -> Result<Git, GitFault> {
         let _guard = self.fetching.lock().await;

@@ -707,7 +707,7 @@ async fn a_new_branch_is_compared_with_the_commit_at_which_it_left_the_default_b
 }
 
 #[tokio::test]
-async fn a_named_base_counts_only_for_a_branch_with_checks() {
+async fn a_named_base_counts_only_for_a_branch_with_checks_and_no_free_branch_is_a_base() {
     let world = World::new();
     let base = world.commit(&[("ci/run", b"1")], &[]);
     let new = world.commit(&[("ci/run", b"1"), ("a", b"1")], &[&base]);
@@ -727,6 +727,21 @@ async fn a_named_base_counts_only_for_a_branch_with_checks() {
     case.checks = vec![(redlatch_kit::journal::unit_check(), BTreeSet::new())];
     let checked = evaluator.evaluate(&case).await.expect("looked");
     assert_eq!(checked.against, [""; 0]);
+
+    // Anyone can push to a free branch, whether the intent names it or it is the default branch.
+    world.git(&["symbolic-ref", "HEAD", "refs/heads/scratch"], b"");
+    for checks in [case.checks.clone(), Vec::new()] {
+        for (prefix, findings) in [("refs/heads/scratch", 0), ("refs/heads/main", 1)] {
+            case.checks = checks.clone();
+            case.protection = Some(redlatch_types::records::ProtectionV1 {
+                repository: "repo".parse().expect("a name"),
+                ref_prefixes: vec![Text::lossy(prefix)],
+                allows_submodules: false,
+            });
+            let report = evaluator.evaluate(&case).await.expect("looked");
+            assert_eq!(report.against.len(), findings, "{prefix}: {report:?}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -76,7 +76,7 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     Ok((vec![event], accepted))
 }
 
-/// Records the first result of a job, whether it has passed or not. This permits nothing, so no RED stops it.
+/// Records the first result of a job, whether it has passed or not.
 pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decision {
     let (governance, receipt, envelope) = (governance(state)?, signed.record(), signed.envelope());
     check_scope(governance, signed.scope())?;

@@ -25,8 +25,9 @@ pub(crate) use blocks::{amended, landed};
 pub(crate) use decide::{check_landing, report, request};
 
 use crate::authority::{Authority, Governance};
-use crate::decide::fence::{Target, fence};
+use crate::decide::fence::fence;
 use crate::evolve::store_first_outcome;
+use crate::scope::Act;
 
 /// One check of one commit on one base.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -138,11 +139,12 @@ impl Authority {
 
     /// Why a proposer or a runner can have no check of this landing now: a RED or a freeze.
     pub fn check_stopped_by(&self, land: &LandPayload, subject: &SubjectId) -> Option<Refusal> {
-        fence(self, Target::Check(&land.resource.repository, subject)).err()
+        fence(self, Act::Check(&land.resource.repository, subject)).err()
     }
 
     /// Whether the journal agrees with the base of a landing. The old head of a branch is its base, and the gate compares
-    /// that with the repository. A new branch can name the head of a branch that needs at least the same checks.
+    /// that with the repository. A new branch can name the head of a protected branch that needs at least the same
+    /// checks.
     pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseV1>) -> bool {
         let is_current = self
             .head_of(&land.resource)

@@ -9,7 +9,7 @@
 //! activation. The stop then publishes a new epoch, and the activation is void for good. Every
 //! activation raises the autonomy epoch, so everything issued earlier is void (M1-I14, M1-L12).
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Accepted, Event, Ground};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, AutonomyActivationReceiptV1, AutonomyEpochV1, AutonomyGrantV1,
@@ -19,7 +19,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Refusal, TransactionId};
 
-use super::fence::{Target, check_still_authorised, fence, one_step_per_entry};
+use super::fence::{check_still_authorised, fence, one_step_per_entry};
 use super::payload::check_payload;
 use super::{Decision, bundled, effects, governance, require, roster, terms};
 use crate::authority::{
@@ -28,6 +28,7 @@ use crate::authority::{
 use crate::evidence;
 use crate::evolve::evolve;
 use crate::planted::Bug;
+use crate::scope::Act;
 
 /// Puts a committed change into force.
 pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
@@ -55,7 +56,7 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
         | EffectStage::RolledBack(..) => return Err(Refusal::WrongState),
     }
     if !Bug::ActivationUnfenced.planted() {
-        fence(state, Target::of(&live.intent))?;
+        fence(state, Act::Intent(live))?;
     }
     one_step_per_entry(state, &digest)?;
     let is_due = state.clock.state_time >= live.intent.payload.activates_at();
@@ -414,27 +415,9 @@ pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64
 /// Resets the named grounds. After a freeze, autonomy starts again at tier A0, so every grant in
 /// the scopes of these grounds falls to A0.
 fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayload) -> Vec<Event> {
-    let scopes: Vec<&RedScope> = state
-        .grounds
-        .iter()
-        .filter(|(number, _)| reset.grounds.contains(number))
-        .flat_map(|(_, ground)| &ground.scopes)
-        .collect();
-    let is_in_scope = |grant: &AutonomyGrantV1| {
-        scopes.iter().any(|scope| match scope {
-            RedScope::Everything => true,
-            RedScope::Subject(subject) => grant.subject_id == *subject,
-            RedScope::ActionClass(class) => grant.action_classes.contains(class),
-            RedScope::Repository(name) => grant.reaches_into(name),
-            // The mandate for an intent also names its proposer as a scope. Missions have no
-            // grants.
-            RedScope::Intent(_) | RedScope::Mission(_) => false,
-        })
-    };
     let mut events = vec![Event::GroundsReset(reset.grounds.clone())];
     for (id, stored) in &governance.grants {
-        if is_in_scope(&stored.grant)
-            && stored.grant.max_tier > Tier::A0
+        if reset_lowers(state.grounds.values(), reset, &stored.grant)
             && !Bug::ResetKeepsTiers.planted()
         {
             let can_restore = governance.feature_level >= ADMISSION_LEVEL;
@@ -446,4 +429,22 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
         }
     }
     events
+}
+
+/// Whether the reset lowers the grant to tier A0. `grounds` are those in force.
+pub fn reset_lowers<'a>(
+    grounds: impl Iterator<Item = &'a Ground>,
+    reset: &ResetPayload,
+    grant: &AutonomyGrantV1,
+) -> bool {
+    let named = grounds.filter(|it| reset.grounds.contains(&it.number));
+    let is_in_scope = named.flat_map(|it| &it.scopes).any(|scope| match scope {
+        RedScope::Everything => true,
+        RedScope::Subject(subject) => grant.subject_id == *subject,
+        RedScope::ActionClass(class) => grant.action_classes.contains(class),
+        RedScope::Repository(name) => grant.reaches_into(name),
+        // The mandate for an intent also names its proposer as a scope. Missions have no grants.
+        RedScope::Intent(_) | RedScope::Mission(_) => false,
+    });
+    is_in_scope && grant.max_tier > Tier::A0
 }

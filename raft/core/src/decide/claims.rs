@@ -5,12 +5,13 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{ClientIdentityV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind};
 use redlatch_types::{MarkerNumber, Refusal, Signed, TransactionId};
 
-use super::fence::{Target, fence, one_step_per_entry};
+use super::fence::{fence, one_step_per_entry};
 use super::proof::check_stop_path;
 use super::{Decision, Outcome, check_scope, governance, require, rollback};
 use crate::authority::{Authority, EffectStage, Intent, Transaction, TransactionStage};
 use crate::mission::check_money;
 use crate::planted::Bug;
+use crate::scope::Act;
 
 /// Claims the effect of a marker for its executor. A latch or freeze that came first withholds the
 /// effect. That is the only refusal that also writes an event: a withheld effect needs neither a
@@ -59,7 +60,7 @@ fn try_claim(
     }
     let in_time = state.clock.state_time < marker.effect_deadline;
     require(in_time, Refusal::EffectLapsed, Bug::ClaimedAfterItsTime).map_err(without_events)?;
-    if let Err(refusal) = fence(state, Target::of(&live.intent)) {
+    if let Err(refusal) = fence(state, Act::Intent(live)) {
         let withheld = Event::EffectWithheld(record.transaction_id, marker.marker);
         return Err((refusal, vec![withheld]));
     }
@@ -92,7 +93,7 @@ pub(crate) fn is_withheld(state: &Authority, id: &TransactionId, number: MarkerN
     let live = state.intents.get(&marker.intent_digest);
     marker.marker == number
         && state.clock.state_time < marker.effect_deadline
-        && live.is_some_and(|it| fence(state, Target::of(&it.intent)).is_err())
+        && live.is_some_and(|it| fence(state, Act::Intent(it)).is_err())
 }
 
 /// The intent and transaction of a claim that the intent's executor signed. A change inside the

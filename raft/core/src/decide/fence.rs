@@ -4,151 +4,85 @@
 //! and why. It stays until persons reset it.
 //!
 //! The fence judges a command at its position in the journal, and not at the time when it was
-//! proposed (M1-L4, M1-I14, M1-I34).
+//! proposed (M1-L4, M1-I14, M1-I34). [`crate::scope`] says what a stop covers.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use redlatch_types::event::Ground;
-use redlatch_types::mandate::covers;
+use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, AuthorityVariant, RedScope, ResetPayload, SovereignActionIntentV1,
+    ActionPayload, AuthorityVariant, RedScope, ResetPayload, SovereignActionIntentV1,
 };
-use redlatch_types::{GroundNumber, MissionId, Name, Refusal, SubjectId};
+use redlatch_types::{GroundNumber, Refusal};
 
 use super::proof::check_stop_path;
-use super::{governance, require};
-use crate::authority::{Authority, Governance, Intent};
+use super::{ensure, governance, require};
+use crate::admit::Command;
+use crate::authority::{Authority, Intent};
 use crate::evidence;
 use crate::mission::{check_intent_step, check_money};
 use crate::planted::Bug;
 use crate::rules_digests::RulesDigests;
+use crate::scope::{Act, acts_of};
 
-/// The target of a positive command.
-pub(crate) enum Target<'a> {
-    /// Day-to-day work: one intent.
-    Intent(&'a SovereignActionIntentV1),
-    /// A change of the organism by this intent. Any latch or freeze stops it, even a narrow one.
-    Governance(&'a SovereignActionIntentV1),
-    /// A change of the organism without an intent.
-    Organism,
-    /// A step of a mission, and the agent that does its work.
-    Mission(&'a MissionId, &'a SubjectId),
-    /// A named check in a repository, and its proposer or runner.
-    Check(&'a Name, &'a SubjectId),
-    /// A reset of frozen grounds. It alone passes a freeze, and only if it names every ground.
-    Reset(&'a SovereignActionIntentV1, &'a ResetPayload),
-}
-
-impl<'a> Target<'a> {
-    /// The target of `intent`.
-    pub(super) fn of(intent: &'a SovereignActionIntentV1) -> Target<'a> {
-        if let ActionPayload::ResetFrozen(reset) = &intent.payload {
-            Target::Reset(intent, reset)
-        } else if intent.action.is_operational() {
-            Target::Intent(intent)
-        } else {
-            Target::Governance(intent)
-        }
-    }
-
-    fn intent(&self) -> Option<&'a SovereignActionIntentV1> {
-        match self {
-            Target::Intent(intent) | Target::Governance(intent) | Target::Reset(intent, _) => {
-                Some(intent)
-            }
-            Target::Organism | Target::Mission(..) | Target::Check(..) => None,
-        }
-    }
-
-    /// Whether an earlier effect on the same resource must still be undone. This stops every
-    /// subject.
-    fn has_open_rollback(&self, state: &Authority) -> bool {
-        match self {
-            Target::Intent(intent) => state.has_open_rollback(&intent.payload.resource()),
-            Target::Governance(_)
-            | Target::Organism
-            | Target::Reset(..)
-            | Target::Mission(..)
-            | Target::Check(..) => false,
-        }
-    }
-
-    /// Whether the scopes name a party whose result a landing or release can rest on. Only a latch needs
-    /// this rule: its stop voids the intent, and a later intent cannot use that party's results.
-    fn has_runner_among(&self, governance: &Governance, scopes: &[RedScope]) -> bool {
-        let is_named = |it: &SubjectId| scopes.contains(&RedScope::Subject(it.clone()));
-        if let Some(manifest) = self.intent().and_then(|it| it.promoted_manifest()) {
-            let terms = &manifest.terms;
-            return terms.runners.iter().chain(&terms.reviewers).any(is_named);
-        }
-        let Some(land) = self.intent().and_then(|it| it.payload.land()) else {
-            return false;
-        };
-        let checks = governance.constitution.possible_checks_of(&land.resource);
-        checks.flat_map(|it| &it.runners).any(is_named)
-    }
-
-    fn stopped_by(&self, scopes: &[RedScope]) -> bool {
-        match self {
-            Target::Intent(intent) => scopes.iter().any(|s| {
-                let unseen = matches!(s, RedScope::Subject(_)) && Bug::SubjectUnfenced.planted();
-                covers(s, intent) && !unseen
-            }),
-            Target::Mission(mission, agent) => scopes.iter().any(|scope| match scope {
-                RedScope::Everything => true,
-                RedScope::Mission(stopped) => stopped == *mission,
-                RedScope::Subject(stopped) => stopped == *agent,
-                RedScope::Intent(_) | RedScope::ActionClass(_) | RedScope::Repository(_) => false,
-            }),
-            Target::Check(repository, subject) => scopes.iter().any(|scope| match scope {
-                RedScope::Everything => true,
-                RedScope::Subject(stopped) => stopped == *subject,
-                RedScope::Repository(stopped) => stopped == *repository,
-                RedScope::ActionClass(class) => *class == ActionClass::Land,
-                RedScope::Intent(_) | RedScope::Mission(_) => false,
-            }),
-            Target::Governance(_) | Target::Organism | Target::Reset(..) => true,
-        }
-    }
-}
-
-/// Refuses a positive command on `target` in these cases: a latch or freeze covers it, issuance is
-/// frozen, an earlier effect on its resource must be undone, or its blocks or its autonomy epoch
-/// are not those in force.
-pub(crate) fn fence(state: &Authority, target: Target<'_>) -> Result<(), Refusal> {
+/// Refuses a positive act in these cases: a latch or freeze covers it, issuance is frozen, an earlier effect on its
+/// resource must be undone, or its blocks or its autonomy epoch are not those in force.
+pub(crate) fn fence(state: &Authority, act: Act<'_>) -> Result<(), Refusal> {
     let governance = governance(state)?;
+    check_stops(state, act, governance.feature_level)?;
+    let Act::Intent(Intent { intent, .. }) = act else {
+        return Ok(());
+    };
+    // This stops every subject.
+    let waits = intent.action.is_operational()
+        && state.has_open_rollback(&intent.payload.resource())
+        && !Bug::BuiltOnWhatIsUndone.planted();
+    require(!waits, Refusal::Frozen, Bug::FreezeUnseen)?;
+    ensure(governance.has_versions_of(intent), Refusal::StaleScope)?;
+    let is_current = intent.autonomy_epoch == governance.epoch.autonomy_epoch;
+    require(is_current, Refusal::EpochFenced, Bug::EpochUnfenced)
+}
+
+/// Refuses a command that has passed its own checks, if a stop covers one of its acts.
+pub(super) fn fence_command(state: &Authority, command: &Command) -> Result<(), Refusal> {
+    let governance = state.governance.as_ref();
+    let Some(governance) = governance.filter(|it| it.feature_level >= SCOPE_LEVEL) else {
+        return Ok(());
+    };
+    let mut acts = acts_of(state, governance, command).into_iter();
+    acts.try_for_each(|it| check_stops(state, it, governance.feature_level))
+}
+
+/// Refuses an act that a latch or freeze covers, by the rules of a feature level. Only a reset passes a freeze that covers
+/// it, and only if it names every ground.
+pub(crate) fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusal> {
+    let intent = if let Act::Intent(live) = act {
+        Some(&live.intent)
+    } else {
+        None
+    };
+    let changes_organism =
+        matches!(act, Act::Organism) || intent.is_some_and(|it| !it.action.is_operational());
+    // Persons must be able to end a stop of everything.
+    let is_consent = matches!(act, Act::Consent(..));
+    let counts = |it: &&RedScope| !is_consent || **it != RedScope::Everything;
+    let reach = LazyCell::new(|| state.reach(act, level));
+
     let latched = state.pending_latches().any(|latch| {
-        let scopes = &latch.receipt.mandate.scopes;
-        target.stopped_by(scopes)
-            || target.has_runner_among(governance, scopes)
-            || target
-                .intent()
-                .is_some_and(|it| crate::mission::has_party_among(state, it, scopes))
+        let scopes = latch.receipt.mandate.scopes.iter().filter(counts);
+        changes_organism || Reach::clone(&reach).while_pending().meets(scopes)
     });
     require(!latched, Refusal::RedLatched, Bug::LatchUnseen)?;
-    let frozen = match &target {
-        Target::Reset(_, reset) => !names_every_ground(state.grounds.values(), reset),
-        Target::Intent(_)
-        | Target::Governance(_)
-        | Target::Organism
-        | Target::Mission(..)
-        | Target::Check(..) => {
-            governance.epoch.issuance_frozen
-                || state.grounds.values().any(|g| target.stopped_by(&g.scopes))
-                || (target.has_open_rollback(state) && !Bug::BuiltOnWhatIsUndone.planted())
-        }
+    let mut grounds = state.grounds.values();
+    let frozen = if let Some(ActionPayload::ResetFrozen(reset)) = intent.map(|it| &it.payload) {
+        !names_every_ground(grounds, reset)
+    } else {
+        governance(state)?.epoch.issuance_frozen && !is_consent
+            || grounds.any(|it| changes_organism || reach.meets(it.scopes.iter().filter(counts)))
     };
-    require(!frozen, Refusal::Frozen, Bug::FreezeUnseen)?;
-    match target.intent() {
-        Some(intent) if !governance.has_versions_of(intent) => Err(Refusal::StaleScope),
-        Some(intent)
-            if intent.autonomy_epoch != governance.epoch.autonomy_epoch
-                && !Bug::EpochUnfenced.planted() =>
-        {
-            Err(Refusal::EpochFenced)
-        }
-        _ => Ok(()),
-    }
+    require(!frozen, Refusal::Frozen, Bug::FreezeUnseen)
 }
 
 /// Whether the reset names live grounds only, and also names every other ground that shares a scope

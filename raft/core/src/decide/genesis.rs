@@ -14,7 +14,7 @@ use redlatch_types::{
 };
 
 use super::deciders::{OrganismAfter, can_hold_keys};
-use super::fence::{Target, fence};
+use super::fence::fence;
 use super::payload::key_is_well_formed;
 use super::{
     Decision, check_scope, governance, later_records, relying_parties, require, roster, terms,
@@ -23,6 +23,7 @@ use crate::authority::Authority;
 use crate::evolve::evolve;
 use crate::planted::Bug;
 use crate::registry::{APPROVAL_LEVEL, FEATURE_LEVEL};
+use crate::scope::Act;
 
 /// Accepts the genesis. It is the first command of a journal and is accepted once.
 pub(super) fn bootstrap(state: &Authority, genesis: &Signed<GenesisV1>) -> Decision {
@@ -232,7 +233,7 @@ pub(super) fn activate_quorum_key(
             Err(Refusal::NotSupported)
         };
     }
-    fence(state, Target::Organism)?;
+    fence(state, Act::Organism)?;
     if confirmed_key.quorum_key_epoch != governance.last_key_epoch.next()
         || confirmed_key.roster_epoch != governance.roster.roster_epoch
     {

@@ -11,10 +11,11 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{RosterPayload, RosterV1, Seat};
 use redlatch_types::{NodeId, Refusal};
 
-use super::fence::{Target, fence};
+use super::fence::fence;
 use super::{Decision, governance, require, roster};
 use crate::authority::{Authority, Governance};
 use crate::planted::Bug;
+use crate::scope::Act;
 
 /// Puts `next` into force, if it is the roster after a decided step.
 pub(super) fn advance(state: &Authority, next: &RosterV1) -> Decision {
@@ -23,7 +24,7 @@ pub(super) fn advance(state: &Authority, next: &RosterV1) -> Decision {
     if *next == governance.roster {
         return Ok((Vec::new(), accepted));
     }
-    fence(state, Target::Organism)?;
+    fence(state, Act::Organism)?;
     let mut nodes = governance.roster.nodes.iter();
     let is_decided =
         nodes.any(|it| roster_after_step(governance, it.node_id).as_ref() == Some(next));

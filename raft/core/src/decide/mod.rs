@@ -30,8 +30,9 @@ pub(crate) mod terms;
 mod tick;
 pub(crate) mod transaction;
 
+pub use activate::reset_lowers;
 pub use authorize::{check_approval, explain_answer};
-pub(crate) use authorize::{check_person_signed, is_usable_key};
+pub(crate) use authorize::{check_person_signed, is_needed_for_reset, is_usable_key};
 pub use fence::names_every_ground;
 pub use joining::roster_after_step;
 pub use relying_parties::origin_is_sound;
@@ -106,6 +107,13 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::ReportGate(report) => crate::gates::report(state, report),
         Command::Checkpoint => governance(state).map(|_| (Vec::new(), Accepted::Checkpointed)),
     };
+    // A repeat has no events, and gets its first outcome also during a stop.
+    let decision = decision.and_then(|(events, accepted)| {
+        if !events.is_empty() {
+            fence::fence_command(state, command)?;
+        }
+        Ok((events, accepted))
+    });
     match decision {
         Ok((events, accepted)) => Outcome {
             events,

@@ -14,7 +14,7 @@ use redlatch_types::{GroundNumber, Refusal, Signed, SubjectId};
 
 use super::activate::{key_changes, subject_changes};
 use super::deciders::OrganismAfter;
-use super::fence::{Target, fence};
+use super::fence::fence;
 use super::payload::{key_can_be_enrolled, subject_can_be_enrolled, subject_can_be_rotated};
 use super::recovery::revoke_again;
 use super::{Decision, check_scope, check_signer, governance, require, roster, terms};
@@ -22,6 +22,7 @@ use crate::authority::{Authority, Governance};
 use crate::evolve::evolve;
 use crate::planted::Bug;
 use crate::registry::{FEATURE_LEVEL, ROSTER_LEVEL};
+use crate::scope::Act;
 
 /// Replaces the kernel and the roster, and persons if the act names them. Signed with the offline
 /// root key. The act freezes everything, so persons must reset the freeze afterwards. Only an act
@@ -205,7 +206,7 @@ pub(super) fn raise_feature_level(
     if level == governance.feature_level {
         return Ok((Vec::new(), accepted));
     }
-    fence(state, Target::Organism)?;
+    fence(state, Act::Organism)?;
     if level < governance.feature_level || level > FEATURE_LEVEL {
         return Err(Refusal::FeatureLevel);
     }

@@ -19,6 +19,7 @@ use super::transaction::snapshot;
 use super::{Decision, activate, check_signer, governance, require, rollback, terms};
 use crate::authority::{Attempt, Authority, Governance, Latch, LatchState, TransactionStage};
 use crate::planted::Bug;
+use crate::scope::Act;
 
 /// Stores the attempt's bytes before the actuator signs them (M1-I24).
 pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) -> Decision {
@@ -214,7 +215,10 @@ fn abort_events(state: &Authority, latch: &Latch) -> Vec<Event> {
     prepared
         .filter_map(|(id, t)| {
             let intent = t.transaction.binding.intent_digest;
-            let covered = mandate.covers(&state.intents.get(&intent)?.intent);
+            let act = Act::Intent(state.intents.get(&intent)?);
+            let covered = state
+                .reach(act, state.feature_level())
+                .meets(&mandate.scopes);
             covered.then_some(Event::Aborted(*id, intent, AbortReason::RedLatched))
         })
         .collect()

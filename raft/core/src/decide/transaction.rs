@@ -13,7 +13,7 @@ use redlatch_types::{
     Canonical, CapabilityId, Digest, IntentDigest, MarkerNumber, Refusal, TransactionId,
 };
 
-use super::fence::{Target, check_still_authorised, fence, one_step_per_entry};
+use super::fence::{check_still_authorised, fence, one_step_per_entry};
 use super::payload::check_payload;
 use super::{Decision, effects, governance, require};
 use crate::authority::{
@@ -21,6 +21,7 @@ use crate::authority::{
 };
 use crate::evidence;
 use crate::planted::Bug;
+use crate::scope::Act;
 
 /// Spends the capability and stores the values that COMMIT compares. Nothing is visible outside
 /// yet.
@@ -38,7 +39,7 @@ pub(super) fn prepare(
     };
     let same = permit.capability.id() == *capability;
     require(same, Refusal::Unauthorized, Bug::AnyCapabilityPrepares)?;
-    fence(state, Target::of(&live.intent))?;
+    fence(state, Act::Intent(live))?;
     one_step_per_entry(state, digest)?;
     check_still_authorised(state, live)?;
     let now = state.clock.state_time;
@@ -246,7 +247,7 @@ pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     }
     let digest = transaction.transaction.binding.intent_digest;
     let live = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
-    fence(state, Target::of(&live.intent))?;
+    fence(state, Act::Intent(live))?;
     one_step_per_entry(state, &digest)?;
     if !Bug::PreparedIsEnough.planted() {
         revalidate(state, governance, live, transaction)?;
@@ -352,7 +353,7 @@ pub(super) fn void_reason(state: &Authority, transaction: &Transaction) -> Optio
     let Some(live) = state.intents.get(&digest) else {
         return Some(AbortReason::Expired);
     };
-    let fenced = fence(state, Target::of(&live.intent)).err();
+    let fenced = fence(state, Act::Intent(live)).err();
     let refusal = fenced
         .or_else(|| {
             let governance = state.governance.as_ref()?;

@@ -6,7 +6,7 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     ActorKind, AuthorityVariant, CaseRole, ClientIdentityV1, CohortV1, ConstitutionV1,
-    EvidenceActV1, EvidenceRuleV1, MeasurementV1, ORGANISM_REALM, RedScope, ReleaseTermsV1,
+    EvidenceActV1, EvidenceRuleV1, MeasurementV1, ORGANISM_REALM, ReleaseTermsV1,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -14,8 +14,10 @@ use super::{Candidate, Measuring};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance, IntentStage};
 use crate::decide::client::{ClientCheck, EnvelopeFields, check_client, origination};
+use crate::decide::fence::fence;
 use crate::decide::{Decision, ensure, governance, require};
 use crate::planted::Bug;
+use crate::scope::Act;
 
 impl EnvelopeFields for EvidenceActV1 {
     fn target(&self) -> Digest {
@@ -152,18 +154,8 @@ fn is_apart<'a>(
 
 /// Refuses a signer that a stop covers. Its key may be the reason for the stop.
 fn check_not_stopped(state: &Authority, signer: &ClientIdentityV1) -> Result<(), Refusal> {
-    let own = [
-        RedScope::Everything,
-        RedScope::Subject(signer.subject_id.clone()),
-    ];
-    ensure(
-        !state
-            .grounds
-            .values()
-            .flat_map(|it| &it.scopes)
-            .any(|it| own.contains(it)),
-        Refusal::Frozen,
-    )
+    let is_free = fence(state, Act::Statement(&signer.subject_id)).is_ok();
+    ensure(is_free, Refusal::Frozen)
 }
 
 /// A request replaces the open one, so only a subject that can use the answer may send it.

@@ -61,6 +61,12 @@ pub enum Missing {
     /// Stable needs canary.
     #[error("the candidate is not in canary")]
     Canary,
+    /// A rollback has voided the candidate.
+    #[error("a stop has undone a landing on which the release may rest")]
+    Undone,
+    /// Anyone can push to the release's branch.
+    #[error("the branch of the release is not protected, so no commit counts as landed there")]
+    Protection,
 }
 
 impl Missing {
@@ -75,6 +81,7 @@ impl Missing {
             | Missing::Release
             | Missing::Terms(_) => Refusal::NotMeasured,
             Missing::Manifest => Refusal::CandidateMismatch,
+            Missing::Undone | Missing::Protection => Refusal::UnlandableCandidate,
             Missing::GateFailed(_)
             | Missing::GateNotRun(_)
             | Missing::ReviewFailed
@@ -335,6 +342,7 @@ impl Authority {
             if !governance.permits_release(terms) {
                 return Err(Missing::Terms(terms.name.clone()));
             }
+            self.check_landed(&candidate.manifest)?;
             candidate.check_passed()?;
         }
         let mut measurements = Vec::new();

@@ -8,7 +8,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 
-use super::{Candidate, Measuring};
+use super::{Candidate, Measuring, Missing};
 use crate::authority::Authority;
 use crate::evolve::store_first_outcome;
 use crate::planted::Bug;
@@ -219,17 +219,20 @@ fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
 
 fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
     if event.change == MissionChange::Opened {
-        let steps = &state.mission(event.mission)?.scope.steps;
-        let manifest = steps
-            .iter()
-            .find_map(|it| it.terms.release_optional.as_deref())?
-            .clone();
+        let manifest = state.mission(event.mission)?.manifest()?.clone();
+        let is_undone = state.check_landed(&manifest) == Err(Missing::Undone);
         let (kept, name) = (&mut state.evidence.candidates, manifest.terms.name.clone());
         if kept.len() >= RELEASES_MAX && !kept.contains_key(&name) {
             let oldest = kept.values().map(|it| it.mission).min()?;
             kept.retain(|_, it| it.mission != oldest);
         }
-        kept.insert(name, Candidate::new(event.mission, manifest));
+        kept.insert(
+            name,
+            Candidate {
+                is_undone,
+                ..Candidate::new(event.mission, manifest)
+            },
+        );
     } else if let MissionChange::Landed(intent) = &event.change {
         let resource = state.intents.get(intent)?.intent.payload.resource();
         let head = state.resources.get(&resource.id())?.head.clone()?;

@@ -1,12 +1,13 @@
 //! What runners and reviewers have to do for evidence. This follows from the state and decides nothing.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{ActionClass, ActorKind, ClientIdentityV1, RedScope};
+use redlatch_types::records::{ActorKind, ClientIdentityV1};
 use redlatch_types::{Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId};
 
 use super::Missing;
 use super::decide::{check_attester, check_measurer, check_sealer, is_undecided};
 use crate::authority::Authority;
+use crate::scope::Act;
 
 /// One job of a runner or reviewer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -87,17 +88,10 @@ impl Authority {
         } else {
             return None;
         };
-        let scopes = [
-            RedScope::Repository(terms.branch.repository.clone()),
-            RedScope::Repository(terms.realm.clone()),
-            RedScope::ActionClass(ActionClass::ReleasePromote),
-        ];
         let is_stopped = self.mission_stopped_by(mission).is_some()
             || self
-                .grounds
-                .values()
-                .flat_map(|it| &it.scopes)
-                .any(|it| scopes.contains(it));
+                .stop_of(Act::Mission(mission, &subject.subject_id))
+                .is_some();
         (!is_stopped
             && listed.contains(&subject.subject_id)
             && check_attester(self, subject, kind, candidate).is_ok())

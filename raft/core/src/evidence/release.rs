@@ -60,6 +60,14 @@ pub struct Candidate {
     /// The promotions that have taken effect, and that no stop has ordered to be undone.
     #[n(4)]
     pub promoted: BTreeMap<ReleaseChannel, IntentDigest>,
+    /// Whether a stop has undone a landing that may have brought its commit. That is final. Not encoded if false.
+    #[n(5)]
+    #[cbor(skip_if = "is_false")]
+    pub is_undone: bool,
+}
+
+fn is_false(value: &bool) -> bool {
+    !value
 }
 
 impl Candidate {
@@ -71,6 +79,7 @@ impl Candidate {
             gates: BTreeMap::new(),
             reviews: BTreeMap::new(),
             promoted: BTreeMap::new(),
+            is_undone: false,
         }
     }
 
@@ -158,6 +167,9 @@ impl Candidate {
     /// # Errors
     /// [`Missing`] names the first one that has not.
     pub fn check_passed(&self) -> Result<(), Missing> {
+        if self.is_undone {
+            return Err(Missing::Undone);
+        }
         for (name, _) in self
             .manifest
             .terms

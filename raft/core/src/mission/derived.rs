@@ -14,7 +14,7 @@ use redlatch_types::records::{
 use redlatch_types::{MissionNumber, Name, TransactionId};
 
 use super::decide::check_may_step;
-use super::{Mission, heads, is_in_flight, mission_of, work};
+use super::{Mission, distrust, heads, is_in_flight, mission_of, work};
 use crate::authority::{Authority, EffectStage, TransactionStage};
 use crate::planted::Bug;
 
@@ -85,6 +85,13 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
 /// RED stops the mission.
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     let missions = state.missions.as_ref()?;
+    if let Some((number, mission, party)) = distrust::due(state) {
+        return Some(follows(
+            number,
+            mission.head,
+            MissionChange::Distrusted(party.clone()),
+        ));
+    }
     let now = state.clock.state_time;
     let may_step = |number: MissionNumber, mission: &Mission| {
         check_may_step(state, number, &mission.agent).is_ok()

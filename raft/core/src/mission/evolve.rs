@@ -10,7 +10,8 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
 use super::{
-    Claim, Delivery, Mission, Position, Readiness, Work, delivery, mission_of, step_key, work,
+    Claim, Delivery, Mission, Position, Readiness, Work, delivery, distrust, mission_of, step_key,
+    work,
 };
 use crate::authority::Authority;
 use crate::evolve::{end_intent, raise_counter, store_first_outcome};
@@ -73,6 +74,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
         | MissionChange::Failed(..)
         | MissionChange::Repeated(..)
         | MissionChange::Run(..)
+        | MissionChange::Distrusted(..)
         | MissionChange::Noted
         | MissionChange::Closed(..) => {}
     }
@@ -83,6 +85,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
             mission.used.insert(reading.contract.place.clone());
         }
     }
+    distrust::follow(state, event);
     work::start_clocks(state, number);
 }
 
@@ -104,6 +107,7 @@ fn drafted(scope: &MissionScopeV1, proposer: &SubjectId) -> Mission {
         proposer: proposer.clone(),
         delivery: Delivery::default(),
         work: Work::default(),
+        provers: BTreeSet::new(),
     }
 }
 
@@ -172,6 +176,7 @@ fn change(mission: &mut Mission, change: &MissionChange) {
         MissionChange::Drafted(_)
         | MissionChange::BranchJoined(_)
         | MissionChange::Closed(_)
+        | MissionChange::Distrusted(_)
         | MissionChange::Run(..)
         | MissionChange::Noted => {}
     }
@@ -179,7 +184,7 @@ fn change(mission: &mut Mission, change: &MissionChange) {
 
 /// Begins to prove that the mission is ready. What an earlier record relied on may be gone, so
 /// earlier proofs no longer count.
-fn readied(mission: &mut Mission, record: Readiness) {
+pub(super) fn readied(mission: &mut Mission, record: Readiness) {
     mission.readiness = Some(record);
     mission.confirmed_by.clear();
     let steps = mission.proofs.iter_mut().zip(&mission.scope.steps);

@@ -16,6 +16,7 @@
 //! - `decide` checks what agents, runners and persons sign.
 //! - `delivery` keeps what a mission has landed, and on which commits its commands have passed.
 //! - `derived` finds what follows from the state without a command.
+//! - `distrust` voids the unused word of a stopped party.
 //! - `evolve` applies the events.
 //! - `next` says what a mission waits for.
 //! - `work` has the runs, panels and deadlines of steps that run by themselves.
@@ -26,6 +27,7 @@
 mod decide;
 mod delivery;
 mod derived;
+mod distrust;
 mod evolve;
 mod next;
 mod work;
@@ -34,8 +36,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    FrozenContractV1, MissionDecision, MissionScopeV1, OpenBranchV1, SovereignActionIntentV1,
-    StepPhase,
+    FrozenContractV1, ManifestV1, MissionDecision, MissionScopeV1, OpenBranchV1,
+    SovereignActionIntentV1, StepPhase,
 };
 use redlatch_types::{
     Bytes, Canonical, Digest, IntentDigest, MissionNumber, Name, Refusal, SubjectId,
@@ -46,12 +48,15 @@ pub use delivery::{Delivery, PassedStep};
 pub(crate) use derived::{consequences, due};
 pub(crate) use evolve::{changed, intent_frozen, records_confirmed};
 pub use next::NextAct;
-pub(crate) use work::has_party_among;
+
 pub use work::{Duty, Panel, PanelStage, PositionId, Progress, Run, Work};
 
 use crate::authority::{Authority, IntentStage};
+use crate::decide::proof::check_stop_path;
 use crate::decide::transaction::holds;
 use crate::intent_index::is_open;
+use crate::planted::Bug;
+use crate::scope::Act;
 
 /// The live missions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
@@ -153,6 +158,11 @@ pub struct Mission {
     #[n(15)]
     #[cbor(skip_if = "Work::is_empty")]
     pub work: Work,
+    /// The runners and persons on whose word the mission would advance next. Not encoded if empty, as it is below
+    /// feature level 10.
+    #[n(16)]
+    #[cbor(skip_if = "BTreeSet::is_empty")]
+    pub provers: BTreeSet<SubjectId>,
 }
 
 /// A readiness record that the journal has stored.
@@ -232,6 +242,14 @@ impl Mission {
     /// Index of the current step: the first one without proof. `None` if all are proven.
     pub fn current_step(&self) -> Option<usize> {
         self.proofs.iter().position(Option::is_none)
+    }
+
+    /// The candidate, if the mission is a release.
+    pub fn manifest(&self) -> Option<&ManifestV1> {
+        self.scope
+            .steps
+            .iter()
+            .find_map(|it| it.terms.release_optional.as_deref())
     }
 
     /// Whether the next step to prove is about readiness. The mission cannot be confirmed before.
@@ -322,7 +340,9 @@ impl Authority {
     /// `None` if none of them stops it.
     pub fn mission_stopped_by(&self, number: MissionNumber) -> Option<Refusal> {
         let mission = self.mission(number)?;
-        decide::check_not_stopped(self, number, &mission.agent).err()
+        let stop = self.stop_of(Act::Mission(number, &mission.agent));
+        stop.filter(|_| !Bug::MissionIgnoresRed.planted())
+            .or_else(|| check_stop_path(self).err())
     }
 }
 
@@ -339,9 +359,7 @@ fn mission_of<'a>(
 fn heads(state: &Authority, mission: &Mission) -> Digest {
     let landings = mission.scope.steps.iter();
     let landings = landings.filter_map(|step| step.landing_optional.as_ref());
-    let heads: Vec<Option<Bytes>> = landings
-        .map(|id| state.resources.get(id)?.head.clone())
-        .collect();
+    let heads: Vec<Option<Bytes>> = landings.map(|id| state.fingerprint_of(id)).collect();
     Digest::of(&heads.to_canonical())
 }
 

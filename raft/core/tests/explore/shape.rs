@@ -71,6 +71,8 @@ impl Shape {
             block_receipts: _,
             // These organisms have no evidence rule and no release.
             evidence: _,
+            // They are below the feature level that keeps undone landings. `heads.rs` tests them.
+            undone: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

@@ -8,7 +8,11 @@ use super::*;
 const MEMBERS: [&str; 3] = ["worker", "fallback", "other"];
 
 /// A world at this step, with an open panel.
-pub(super) fn with_panel(mut step: ContractV1) -> World {
+pub(super) fn with_panel(step: ContractV1) -> World {
+    World::with_work(with_panel_terms(step))
+}
+
+pub(crate) fn with_panel_terms(mut step: ContractV1) -> ContractV1 {
     step.terms.panel_optional = Some(Box::new(PanelTermsV1 {
         members: MEMBERS.map(id).to_vec(),
         chair: id("reviewer"),
@@ -16,7 +20,7 @@ pub(super) fn with_panel(mut step: ContractV1) -> World {
         hosts: Vec::new(),
         repository: id("repo"),
     }));
-    World::with_work(step)
+    step
 }
 
 fn panel(world: &World) -> Digest {
@@ -25,7 +29,7 @@ fn panel(world: &World) -> Digest {
 }
 
 /// A member records the seal of this author's answer.
-fn seal(world: &mut World, member: &str, author: &str) -> Result<(), Refusal> {
+pub(crate) fn seal(world: &mut World, member: &str, author: &str) -> Result<(), Refusal> {
     let seal =
         review_answer(ReviewVerdict::Approve).seal(&panel(world), &id(author), &digest("salt"));
     world.report_about(panel(world), member, RunActV1::Seal(seal))
@@ -39,7 +43,7 @@ fn reveal(world: &mut World, member: &str, verdict: ReviewVerdict) -> Result<(),
     )
 }
 
-pub(super) fn choose(
+pub(crate) fn choose(
     world: &mut World,
     chair: &str,
     verdict: ReviewVerdict,
@@ -51,7 +55,7 @@ pub(super) fn choose(
     )
 }
 
-pub(super) fn all_answer(world: &mut World) {
+pub(crate) fn all_answer(world: &mut World) {
     for member in MEMBERS {
         seal(world, member, member).unwrap();
     }

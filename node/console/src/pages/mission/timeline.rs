@@ -61,7 +61,7 @@ pub(super) fn events(
                                 (Some(it), MissionChange::Run(..)) => { (quoted(&event.note)) (evidence(it)) },
                                 (Some(it), _) => (evidence(it)),
                                 (_, MissionChange::ProofVoided(it)) => a href={ "/intents/" (it) } { "intent " (short_id(it)) },
-                                (_, MissionChange::Repeated(..)) => (plain(&event.note)),
+                                (_, MissionChange::Repeated(..) | MissionChange::Distrusted(_)) => (plain(&event.note)),
                                 _ if event.note.is_empty() => {}
                                 _ => (quoted(&event.note)),
                             }

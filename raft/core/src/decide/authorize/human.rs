@@ -10,7 +10,7 @@ use redlatch_types::event::{Accepted, Basis, Event};
 use redlatch_types::limits::{CHALLENGE_TTL_MS, CHALLENGES_PER_INTENT_MAX};
 use redlatch_types::records::{
     ActionPayload, ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDecisionV1,
-    HumanKeyV1, OwnerChallengeV1, SovereignActionIntentV1, Text,
+    HumanKeyV1, OwnerChallengeV1, RedScope, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{Bytes, ChallengeId, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -20,8 +20,10 @@ use crate::admit::{ClientCommand, HumanAuthorization, SignedApproval};
 use crate::authority::{Authority, Governance, Intent, IntentStage};
 use crate::decide::client::{ClientCheck, check_client, origination};
 use crate::decide::deciders::can_hold_keys;
+use crate::decide::fence::fence;
 use crate::decide::{Decision, governance, require};
 use crate::planted::Bug;
+use crate::scope::Act;
 use crate::summary::summary;
 use crate::webauthn;
 
@@ -156,21 +158,56 @@ fn usable_keys<'a>(
         .filter(move |key| key.subject_id == *approver && may_approve(governance, intent, key))
 }
 
+/// The persons who could approve the intent, if no stop named them.
+fn able_persons<'a>(
+    governance: &'a Governance,
+    intent: &SovereignActionIntentV1,
+) -> BTreeSet<&'a SubjectId> {
+    let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);
+    keys.filter(|key| may_approve(governance, intent, key))
+        .map(|key| &key.subject_id)
+        .filter(|person| check_approver(governance, intent, person).is_ok())
+        .collect()
+}
+
 /// Whether enough persons could still approve the intent if these persons decline it.
 pub(super) fn can_be_approved(
+    state: &Authority,
     governance: &Governance,
     intent: &SovereignActionIntentV1,
     decliners: &BTreeSet<&SubjectId>,
 ) -> bool {
-    let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);
-    let holders: BTreeSet<&SubjectId> = keys
-        .filter(|key| may_approve(governance, intent, key))
-        .map(|key| &key.subject_id)
-        .collect();
-    let able = holders
+    let able = able_persons(governance, intent);
+    let left = able
         .difference(decliners)
-        .filter(|person| check_approver(governance, intent, person).is_ok());
-    able.count() as u64 >= approvals_required(governance, intent)
+        .filter(|it| fence(state, Act::Consent(it, Some(intent))).is_ok());
+    left.count() as u64 >= approvals_required(governance, intent)
+}
+
+/// Whether the intent resets every stop that names the person, and too few persons without a stop could approve it.
+/// Otherwise one person could stop all others for good. A person who declines still counts as able, so a decline never
+/// hands the decision to the stopped persons.
+pub(crate) fn is_needed_for_reset(
+    state: &Authority,
+    intent: &SovereignActionIntentV1,
+    person: &SubjectId,
+) -> bool {
+    let (ActionPayload::ResetFrozen(reset), Some(governance)) =
+        (&intent.payload, &state.governance)
+    else {
+        return false;
+    };
+    let stops_of = |person: &SubjectId| {
+        let scope = RedScope::Subject(person.clone());
+        state
+            .grounds
+            .values()
+            .filter(move |it| it.scopes.contains(&scope))
+    };
+    let able = able_persons(governance, intent);
+    let unstopped = able.iter().filter(|it| stops_of(it).next().is_none());
+    stops_of(person).all(|it| reset.grounds.contains(&it.number))
+        && (unstopped.count() as u64) < approvals_required(governance, intent)
 }
 
 /// Whether the key is live, may decide this action, and is of a kind that is allowed.

@@ -20,8 +20,8 @@ mod recorded;
 pub(crate) use assertion::check_person_signed;
 pub use assertion::explain_answer;
 pub use human::check_approval;
-pub(crate) use human::is_usable_key;
 pub(super) use human::open_challenge;
+pub(crate) use human::{is_needed_for_reset, is_usable_key};
 pub(super) use recorded::{record_approval, record_decline};
 
 use redlatch_types::event::{Accepted, Authorized, Basis, Event};
@@ -32,12 +32,13 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, Signed};
 
-use super::fence::{Target, check_lifetime, check_still_authorised, fence, one_step_per_entry};
+use super::fence::{check_lifetime, check_still_authorised, fence, one_step_per_entry};
 use super::{Decision, check_signer, governance};
 use crate::admit::{Authorization, HumanAuthorization, PolicyAuthorization};
 use crate::authority::{Authority, Governance, Intent, IntentStage};
 use crate::planted::Bug;
 use crate::registry::mode_allows;
+use crate::scope::Act;
 
 /// The decision of one variant.
 struct VariantDecision {
@@ -165,7 +166,7 @@ fn check_common(
     digest: IntentDigest,
     green: &Signed<SentinelVerdictV1>,
 ) -> Result<(), Refusal> {
-    fence(state, Target::of(&live.intent))?;
+    fence(state, Act::Intent(live))?;
     one_step_per_entry(state, &digest)?;
     check_still_authorised(state, live)?;
     // M1-I25: the intent froze this variant, and the mode in force allows it.

@@ -19,10 +19,12 @@ use redlatch_types::{IntentDigest, Refusal, SubjectId};
 use super::human::{Approval, can_be_approved, check_answer, check_approver, may_approve};
 use crate::admit::{HumanAuthorization, SignedApproval, SignedDecline};
 use crate::authority::{Authority, Governance, Intent, RecordedAnswer};
+use crate::decide::fence::fence;
 use crate::decide::{Decision, governance};
 use crate::planted::Bug;
+use crate::scope::Act;
 
-/// Records a person's approval. It permits nothing, so no stop refuses it.
+/// Records a person's approval. It permits nothing, so only a stop that names the person refuses it.
 pub(in crate::decide) fn record_approval(state: &Authority, approval: &SignedApproval) -> Decision {
     let (intent, person) = check_new(state, approval, None)?;
     let record = Box::new(approval.record().clone());
@@ -66,6 +68,7 @@ fn enough_remain(
     let earlier = state.declines_of(intent).map(|(person, _)| person);
     let decliners = earlier.chain([person]).collect();
     Ok(can_be_approved(
+        state,
         governance(state)?,
         &live.intent,
         &decliners,
@@ -135,6 +138,7 @@ pub(super) fn approvals<'a>(
     let recorded = state.approvals_of(submitted.intent_digest);
     let mut counting: Vec<Approval<'a>> = recorded
         .filter(|(person, approval)| still_counts(governance, live, person, approval))
+        .filter(|(person, _)| fence(state, Act::Consent(person, Some(&live.intent))).is_ok())
         .map(|(person, approval)| (person.clone(), approval))
         .collect();
     counting.sort_by_key(|(_, approval)| approval.challenge_id);

@@ -1,4 +1,4 @@
-//! Answers of persons. An answer permits no action, so no RED stops it.
+//! Answers of persons. An answer permits no action, so only a RED that names the person refuses a yes.
 //!
 //! A *founder* is a person whose key may decide `land` (KSP-G9). The brief can also name contacts.
 //! They confirm scope and acceptance, and decide nothing else.

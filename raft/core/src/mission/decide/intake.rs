@@ -36,6 +36,7 @@ pub(super) fn draft(
             &manifest.terms,
             [&proposer.subject_id, &brief.agent],
         )?;
+        state.check_landed(manifest).map_err(|it| it.refusal())?;
     }
     brief
         .steps

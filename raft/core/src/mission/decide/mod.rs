@@ -1,9 +1,8 @@
 //! Checks what agents, runners and persons sign about missions.
 //!
 //! There is one file per family: `intake` before a mission opens, `proof` for claims and evidence,
-//! `branches`, `runs`, `panels`, `answers` of persons, `close`, and `records` of ended missions. Recording something
-//! is never fenced. Only the steps of a mission are: it opens, advances and completes only if no
-//! RED stops it.
+//! `branches`, `runs`, `panels`, `answers` of persons, `close`, and `records` of ended missions. A mission opens,
+//! advances and completes only if no RED stops it. [`crate::scope`] says which other commands a stop refuses.
 
 mod answers;
 mod branches;
@@ -30,10 +29,11 @@ use super::{Mission, Position, is_in_flight, mission_of, step_key};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::decide::client::{ClientCheck, EnvelopeFields, check_client, origination};
-use crate::decide::fence::{Target, fence, one_step_per_entry};
+use crate::decide::fence::{fence, one_step_per_entry};
 use crate::decide::proof::check_stop_path;
 use crate::decide::{Decision, ensure, require};
 use crate::planted::Bug;
+use crate::scope::Act;
 
 /// The realm of money, and the beginning of the names of its parts (KSP-G14).
 const MONEY_REALM: &str = "money";
@@ -271,7 +271,7 @@ pub(super) fn check_no_red_on(
         .mission(number)
         .and_then(|it| it.work.principal.as_ref());
     let mut subjects = [subject].into_iter().chain(principal);
-    subjects.try_for_each(|it| fence(state, Target::Mission(&number.id(), it)))
+    subjects.try_for_each(|it| fence(state, Act::Mission(number, it)))
 }
 
 /// Refuses a landing if a RED stops a mission of its proposer that lands on this ref.

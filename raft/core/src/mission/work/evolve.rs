@@ -60,6 +60,7 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) 
         | MissionChange::BranchParked(_)
         | MissionChange::Spent(_)
         | MissionChange::Failed(_)
+        | MissionChange::Distrusted(_)
         | MissionChange::Noted => {}
     }
     Some(())

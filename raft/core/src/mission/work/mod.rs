@@ -19,8 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    BranchKind, FrozenContractV1, LandPayload, PacketV1, PanelTermsV1, RedScope, RunPhase,
-    SovereignActionIntentV1, Stall, WorkTermsV1,
+    BranchKind, FrozenContractV1, LandPayload, PacketV1, PanelTermsV1, RunPhase, Stall, WorkTermsV1,
 };
 use redlatch_types::{Bytes, Digest, MissionNumber, Name, SubjectId};
 
@@ -29,10 +28,10 @@ pub use duties::Duty;
 pub(super) use evolve::{follow, start_clocks};
 pub(super) use gate::has_checks;
 
-use super::decide::check_no_red_on;
 use super::{Mission, Position};
 use crate::authority::Authority;
-use crate::decide::fence::{Target, fence};
+use crate::decide::fence::fence;
+use crate::scope::Act;
 
 /// What a mission keeps about its runs. Empty in a mission without terms.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
@@ -221,6 +220,14 @@ impl Mission {
         terms.filter(|_| self.current_progress().is_none_or(|it| it.plan.is_none()))
     }
 
+    /// The repository of the awaited panel, or else of the last run.
+    pub fn repository_of_work(&self) -> Option<&Name> {
+        let of_run = || Some(&self.work.run.as_ref()?.terms.branch.repository);
+        self.awaited_panel()
+            .map(|it| &it.repository)
+            .or_else(of_run)
+    }
+
     /// All confirmed workers.
     pub fn workers(&self) -> BTreeSet<&SubjectId> {
         self.confirmed_work().flat_map(|it| &it.workers).collect()
@@ -296,21 +303,5 @@ fn is_stopped(
     repository: &Name,
     subject: &SubjectId,
 ) -> bool {
-    check_no_red_on(state, number, subject).is_err()
-        || fence(state, Target::Check(repository, subject)).is_err()
-}
-
-/// Whether the scopes name a subject that has ordered, made or approved the commit of this landing.
-pub(crate) fn has_party_among(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-    scopes: &[RedScope],
-) -> bool {
-    super::mission_of(state, intent).is_some_and(|(_, mission)| {
-        let run = mission.open_run().into_iter();
-        let parties = run.flat_map(|it| it.approver.iter().chain([&it.worker]));
-        parties
-            .chain(&mission.work.principal)
-            .any(|it| scopes.contains(&RedScope::Subject(it.clone())))
-    })
+    fence(state, Act::Run(number, repository, subject)).is_err()
 }

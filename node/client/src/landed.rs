@@ -1,0 +1,125 @@
+//! Whether a commit has landed: a protected branch has reached it, and no stop has undone it.
+
+use redlatch_types::Bytes;
+use redlatch_types::records::{GitRef, RollbackOrderV1};
+
+use crate::client::Client;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, GitError, ObjectId};
+
+impl Client {
+    /// The journal's head of a protected branch, as one node shows it. `None` before its first landing.
+    ///
+    /// # Errors
+    /// [`Failure`] with the code of a usage error if anyone can push to the branch, or if no node answers.
+    pub(crate) async fn protected_head(&self, branch: &GitRef) -> Result<Option<Bytes>, Failure> {
+        if !self.in_force().await?.constitution.protects(branch) {
+            let text = format!(
+                "{} of {} is not protected, so no commit counts as landed there",
+                branch.reference, branch.repository
+            );
+            return Err(usage(&text).hint("name a protected branch, or have persons protect this one: redlatch propose protect"));
+        }
+        let state = self
+            .ask(async |left| self.nodes.resource(branch.id(), left).await)
+            .await?;
+        Ok(state.head.map(Bytes))
+    }
+}
+
+/// The failure for a commit that a release cannot have.
+pub(crate) fn not_landed(commit: &str, branch: &GitRef) -> Failure {
+    let text = format!(
+        "commit {commit} has not landed on {} of {}, or a stop has undone its landing",
+        branch.reference, branch.repository
+    );
+    usage(&text).hint("land it first, or name a landed one with --commit")
+}
+
+impl Git {
+    /// Whether `head` contains the commit, and no relay has undone the landing that brought it. A forge moves no ref back,
+    /// so an undone commit stays an ancestor there. A commit that this clone lacks has not landed.
+    pub(crate) fn has_landed(&self, commit: &Bytes, head: &Bytes) -> Result<bool, GitError> {
+        if !self.contains(head, commit)? {
+            return Ok(false);
+        }
+        let later = format!("{}..{}", hex::encode(&commit.0), hex::encode(&head.0));
+        let messages = self.run(&[
+            "log",
+            "-z",
+            "--format=%B",
+            "--basic-regexp",
+            "--grep=^Undo ",
+            &later,
+            "--",
+        ])?;
+        for (old, new) in String::from_utf8_lossy(&messages)
+            .split('\0')
+            .filter_map(RollbackOrderV1::reverted_by)
+        {
+            if self.contains(&new, commit)? && !self.contains(&old, commit)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn contains(&self, head: &Bytes, commit: &Bytes) -> Result<bool, GitError> {
+        let known = |id: &Bytes| {
+            let (id, format) = ObjectId::of_bytes(&id.0)?;
+            self.commit(&id, format).is_ok().then_some(id)
+        };
+        known(commit)
+            .zip(known(head))
+            .map_or(Ok(false), |(commit, head)| self.is_ancestor(&commit, &head))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::records::{ResourceRef, RollbackPlan, Text};
+    use redlatch_types::{Digest, IntentDigest, LatchNumber, MarkerNumber, TransactionId};
+
+    use super::*;
+    use crate::git::ObjectFormat;
+
+    #[test]
+    fn no_commit_of_a_reverted_landing_has_landed_although_it_stays_an_ancestor() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let git = Git::init(folder.path(), ObjectFormat::Sha1).expect("git runs");
+        let commit = |message: &str| {
+            let author = ["-c", "user.name=a", "-c", "user.email=a@example.org"];
+            git.run(&[&author[..], &["commit", "--allow-empty", "-m", message]].concat())
+                .expect("git runs");
+            Bytes(
+                git.named_commit("HEAD")
+                    .expect("a commit")
+                    .0
+                    .bytes()
+                    .to_vec(),
+            )
+        };
+        let [old, inner, new] = ["good", "bad", "worse"].map(commit);
+        let order = RollbackOrderV1 {
+            transaction_id: TransactionId(Digest::ZERO),
+            marker: MarkerNumber(2),
+            latch_epoch: LatchNumber(1),
+            compensates: TransactionId(Digest::ZERO),
+            compensated_marker: MarkerNumber(1),
+            intent_digest: IntentDigest(Digest::ZERO),
+            executor_subject_id: "gate".parse().expect("a name"),
+            plan: RollbackPlan::Revert,
+            resource: ResourceRef::Organism(Text::default()),
+            old: old.clone(),
+            new: new.clone(),
+        };
+        let (revert, later) = (commit(&order.revert_message()), commit("Undo a typo"));
+        let has_landed = |commit, head| git.has_landed(commit, head).expect("git runs");
+        assert_eq!(
+            [&old, &inner, &new, &revert, &later].map(|it| has_landed(it, &later)),
+            [true, false, false, true, true]
+        );
+        assert!(has_landed(&inner, &new) && !has_landed(&new, &old));
+        assert!(!has_landed(&new, &Bytes(vec![1; 20])));
+    }
+}

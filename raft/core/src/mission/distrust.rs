@@ -1,0 +1,114 @@
+//! A stop voids what its party has said for a mission, unless the mission has already acted on it.
+//!
+//! That concerns a confirmation or a readiness proof before the mission opens, a proof after which the mission has not
+//! advanced yet, and a sealed answer in an open panel.
+
+use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::records::{
+    MissionBasis, MissionChange, MissionEventV1, ProofMethod, RedScope, RunnerEvidence,
+};
+use redlatch_types::{MissionNumber, SubjectId};
+
+use super::Mission;
+use super::evolve::readied;
+use crate::authority::{Authority, Governance};
+use crate::planted::Bug;
+
+/// The first mission that holds the unused word of a stopped party, and that party.
+pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &SubjectId)> {
+    let is_planted = Bug::StoppedRunnerProves.planted() || Bug::StoppedPersonDecides.planted();
+    if state.grounds.is_empty() || state.feature_level() < SCOPE_LEVEL || is_planted {
+        return None;
+    }
+    let is_stopped = |party: &&SubjectId| {
+        let scope = RedScope::Subject((*party).clone());
+        state.grounds.values().any(|it| it.scopes.contains(&scope))
+    };
+    let missions = state.missions.as_ref()?;
+    missions.live.iter().find_map(|(number, mission)| {
+        let confirmers = mission
+            .confirmed_by
+            .iter()
+            .filter(|_| missions.slot != Some(*number));
+        let panels = mission.work.progress.values().flat_map(|it| &it.panel);
+        let mut parties = confirmers
+            .chain(&mission.provers)
+            .chain(panels.flat_map(|it| it.seals.keys()));
+        Some((*number, mission, parties.find(is_stopped)?))
+    })
+}
+
+/// Keeps the provers of a mission up to date, and voids their word. The event has made its other changes.
+pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+    let governance = state
+        .governance
+        .as_ref()
+        .filter(|it| it.feature_level >= SCOPE_LEVEL)?;
+    let missions = state.missions.as_mut()?;
+    let (mission, is_open) = (
+        missions.live.get_mut(&event.mission)?,
+        missions.slot == Some(event.mission),
+    );
+    if let MissionChange::Proven(_) | MissionChange::BranchUnblocked(_) = event.change {
+        mission
+            .provers
+            .extend(signer(governance, &event.basis).cloned());
+    } else if let MissionChange::Readied(..) = event.change {
+        mission.provers.clear();
+    } else if let MissionChange::Distrusted(party) = &event.change {
+        missions.queue.retain(|it| *it != event.mission);
+        void(mission, party, is_open);
+    }
+    if is_open && !mission.path.iter().any(|it| mission.may_leave(it)) {
+        mission.provers.clear();
+    }
+    Some(())
+}
+
+fn signer<'a>(governance: &'a Governance, basis: &MissionBasis) -> Option<&'a SubjectId> {
+    match basis {
+        MissionBasis::Reading(reading) => {
+            let (RunnerEvidence::Receipt(signed)
+            | RunnerEvidence::Readback(signed)
+            | RunnerEvidence::Failure(signed)) = &reading.evidence;
+            Some(&governance.subject_by_key(&signed.key)?.subject_id)
+        }
+        MissionBasis::Answer(answer) => Some(
+            &governance
+                .human_keys
+                .get(&answer.assertion.key_id)?
+                .key
+                .subject_id,
+        ),
+        MissionBasis::Journal | MissionBasis::Command(_) => None,
+    }
+}
+
+fn void(mission: &mut Mission, party: &SubjectId, is_open: bool) {
+    for progress in mission.work.progress.values_mut() {
+        progress.panel.take_if(|it| it.seals.contains_key(party));
+    }
+    if !is_open {
+        mission.confirmed_by.clear();
+    }
+    if !mission.provers.contains(party) {
+        return;
+    }
+    mission.provers.clear();
+    if !is_open && let Some(readiness) = mission.readiness.clone() {
+        return readied(mission, readiness);
+    }
+    for mut position in std::mem::take(&mut mission.path) {
+        // The journal itself has seen a landing.
+        let is_landing = mission
+            .contract_at(&position)
+            .is_some_and(|it| it.method == ProofMethod::Landing);
+        if position.proof.is_some() && !is_landing {
+            position.restart();
+        }
+        if let Some(branch) = position.branch.and_then(|it| mission.branches.get_mut(&it)) {
+            branch.is_blocking = true;
+        }
+        mission.path.push(position);
+    }
+}

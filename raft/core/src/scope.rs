@@ -1,0 +1,329 @@
+//! The one definition of what a stop covers.
+//!
+//! ```text
+//!   command ─acts_of─▶ acts ─reach─▶ places and parties ◀─ the scopes of latches and grounds
+//! ```
+//!
+//! The fence, the dispatch of jobs and the status for gates all ask [`Authority::reach`]. A new command does not compile
+//! until `acts_of` says which acts it makes. A command without an act only records, declines or stops something.
+
+use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
+use redlatch_types::reach::Reach;
+use redlatch_types::records::{
+    ActorKind, EvidenceActV1, MissionActV1, MissionCommandV1, MissionDecision, ReviewVerdict,
+    RunActV1, SovereignActionIntentV1,
+};
+use redlatch_types::{
+    IntentDigest, MissionNumber, Name, PublicKey, Refusal, SubjectId, TransactionId,
+};
+
+use crate::admit::Command;
+use crate::authority::{Authority, Governance, Intent};
+use crate::decide::fence::check_stops;
+use crate::decide::is_needed_for_reset;
+use crate::mission::Mission;
+use crate::planted::Bug;
+
+/// Something positive, which a stop can cover.
+#[derive(Debug, Clone, Copy)]
+pub enum Act<'a> {
+    /// A step of an intent. If the intent changes the organism, every stop covers it, even a narrow one.
+    Intent(&'a Intent),
+    /// A change of the organism without an intent. Every stop covers it.
+    Organism,
+    /// A step of a mission, or a gate or review of its release, by this party.
+    Mission(MissionNumber, &'a SubjectId),
+    /// This runner's evidence about a mission's claim.
+    Proof(MissionNumber, &'a SubjectId),
+    /// This party's work in a run or panel of a mission, in this repository.
+    Run(MissionNumber, &'a Name, &'a SubjectId),
+    /// A named check in a repository, with its proposer or its runner.
+    Check(&'a Name, &'a SubjectId),
+    /// This runner's measurement or receipt.
+    Statement(&'a SubjectId),
+    /// This person's yes, to an intent or in a mission. Only a stop that names the person covers it.
+    Consent(&'a SubjectId, Option<&'a SovereignActionIntentV1>),
+}
+
+impl Authority {
+    /// Why an act must not happen now. It judges by the latest rules at every feature level, so that a node can keep back
+    /// a job that its journal would still accept.
+    pub fn stop_of(&self, act: Act<'_>) -> Option<Refusal> {
+        check_stops(self, act, LATEST_LEVEL).err()
+    }
+
+    /// The places and parties of an act, by the rules of a feature level.
+    pub fn reach<'a>(&self, act: Act<'a>, level: u64) -> Reach<'a> {
+        let is_whole = level >= SCOPE_LEVEL;
+        let only = |party: &SubjectId| Reach {
+            parties: vec![party.clone()],
+            ..Reach::default()
+        };
+        let mut reach = match act {
+            Act::Intent(live) => self.reach_of_intent(live, level),
+            Act::Organism => Reach::default(),
+            Act::Proof(number, _) if Bug::StoppedRunnerProves.planted() => {
+                self.reach_of_mission(number, level)
+            }
+            Act::Mission(number, party) | Act::Proof(number, party) => {
+                let mut reach = self.reach_of_mission(number, level);
+                reach.add(only(party));
+                reach
+            }
+            Act::Run(number, repository, party) => {
+                let mut reach = self.reach_of_mission(number, level);
+                reach.add(Reach::of_landing_work(
+                    std::slice::from_ref(repository),
+                    party,
+                ));
+                reach.parties.extend(
+                    self.mission(number)
+                        .and_then(|it| it.work.principal.clone()),
+                );
+                reach
+            }
+            Act::Check(repository, party) => {
+                Reach::of_landing_work(std::slice::from_ref(repository), party)
+            }
+            Act::Statement(runner) => only(runner),
+            Act::Consent(person, intent) => {
+                let is_exempt = !is_whole
+                    || intent.is_some_and(|it| is_needed_for_reset(self, it, person))
+                    || Bug::StoppedPersonDecides.planted();
+                match is_exempt {
+                    true => Reach::default(),
+                    false => only(person),
+                }
+            }
+        };
+        if let Some(governance) = self.governance.as_ref().filter(|_| is_whole) {
+            // A stop of a person covers that person's own clients. Their agents are subjects of their own.
+            let clients = reach
+                .parties
+                .iter()
+                .filter_map(|it| governance.subjects.get(it));
+            let own = clients
+                .filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
+            let persons = Vec::from_iter(own.map(|it| it.person().clone()));
+            reach.parties.extend(persons);
+        }
+        reach
+    }
+
+    fn reach_of_intent<'a>(&self, live: &'a Intent, level: u64) -> Reach<'a> {
+        let intent = &live.intent;
+        if Bug::SourceUnfenced.planted() && intent.promoted_manifest().is_some() {
+            return Reach::of_intent_at(intent, SCOPE_LEVEL - 1);
+        }
+        let mut reach = Reach::of_intent_at(intent, level);
+        reach.parties.extend_from_slice(&live.deciders);
+        if let Some((land, governance)) = intent.payload.land().zip(self.governance.as_ref()) {
+            let checks = governance.constitution.possible_checks_of(&land.resource);
+            reach
+                .listed
+                .extend(checks.flat_map(|it| it.runners.clone()));
+        }
+        let number = intent
+            .mission_id_optional
+            .as_ref()
+            .and_then(|it| it.number());
+        if let Some((number, mission)) = number.and_then(|it| Some((it, self.mission(it)?))) {
+            let run = mission.open_run().into_iter();
+            let crew = run.flat_map(|it| it.approver.iter().chain([&it.worker]));
+            reach
+                .listed
+                .extend(crew.chain(&mission.work.principal).cloned());
+            reach.add(self.reach_of_mission(number, level));
+        }
+        if Bug::SubjectUnfenced.planted() {
+            reach.parties.clear();
+        }
+        reach
+    }
+
+    /// The state keeps no place for a single step. So every place of the brief counts for all steps.
+    fn reach_of_mission<'a>(&self, number: MissionNumber, level: u64) -> Reach<'a> {
+        let mut reach = Reach {
+            missions: vec![number.id()],
+            ..Reach::default()
+        };
+        if let Some(mission) = self.mission(number).filter(|_| level >= SCOPE_LEVEL) {
+            reach.parties.extend(
+                mission
+                    .work
+                    .principal
+                    .iter()
+                    .chain([&mission.agent])
+                    .cloned(),
+            );
+            if let Some(manifest) = mission.manifest() {
+                reach.add(Reach::of_release(&manifest.terms));
+            }
+            if !Bug::MissionIgnoresRepository.planted() {
+                reach.realms.extend_from_slice(&mission.scope.places);
+            }
+        }
+        reach
+    }
+}
+
+/// The acts of a command that `decide` has accepted.
+pub(crate) fn acts_of<'a>(
+    state: &'a Authority,
+    governance: &'a Governance,
+    command: &'a Command,
+) -> Vec<Act<'a>> {
+    let signer = |key: &PublicKey| governance.subject_by_key(key).map(|it| &it.subject_id);
+    let step = |digest: &IntentDigest| state.intents.get(digest).map(Act::Intent);
+    let step_of = |id: &TransactionId| {
+        step(
+            &state
+                .transactions
+                .get(id)?
+                .transaction
+                .binding
+                .intent_digest,
+        )
+    };
+    let act = || match command {
+        Command::Authorize(it) => step(&it.intent_digest),
+        Command::AuthorizeHuman(it) => step(&it.intent_digest),
+        Command::AuthorizePolicy(it) => step(&it.intent_digest),
+        Command::Prepare(intent, _) => step(intent),
+        Command::Activate(_) if Bug::ActivationUnfenced.planted() => None,
+        Command::Commit(id) | Command::Activate(id) => step_of(id),
+        Command::ClaimEffect(it) => step_of(&it.record().transaction_id),
+        Command::ActivateQuorumKey(_)
+        | Command::AdvanceRoster(_)
+        | Command::RaiseFeatureLevel(_) => Some(Act::Organism),
+        Command::RecordApproval(it) => {
+            let challenge = state.challenges.get(&it.record().challenge_id)?;
+            let live = state.intents.get(&challenge.binding.intent_digest)?;
+            Some(Act::Consent(
+                &challenge.approver_subject_id,
+                Some(&live.intent),
+            ))
+        }
+        Command::RequestCheck(it) => Some(Act::Check(
+            &it.payload.land.resource.repository,
+            signer(it.envelope.key())?,
+        )),
+        Command::ReportCheck(it) => {
+            let job = state.checks.get(&it.record().job_id()?)?;
+            Some(Act::Check(
+                &job.request.land.resource.repository,
+                signer(it.key())?,
+            ))
+        }
+        Command::Mission(it) => act_in_mission(state, &it.payload, signer(it.envelope.key())?),
+        Command::VerifyMission(it) => {
+            Some(Act::Proof(it.record.mission, signer(it.statement.key())?))
+        }
+        Command::AnswerMission(it) => match it.record.decision {
+            MissionDecision::Confirm | MissionDecision::Approve | MissionDecision::Unblock(_) => {
+                let key = governance.human_keys.get(&it.record.assertion.key_id)?;
+                Some(Act::Consent(&key.key.subject_id, None))
+            }
+            MissionDecision::Decline | MissionDecision::Close(_) => None,
+        },
+        Command::Evidence(it) => act_about_evidence(state, &it.payload, signer(it.envelope.key())?),
+        // A frozen intent and a challenge permit nothing. Without them no person could propose a reset, or decline.
+        Command::FreezeIntent(_) | Command::OpenChallenge(_) => None,
+        // These say no, or report what has happened.
+        Command::RecordDecline(_)
+        | Command::Withdraw(_)
+        | Command::Abort(..)
+        | Command::ReportOutcome(_)
+        | Command::ReportGate(_) => None,
+        // The stop path itself.
+        Command::LatchRed(_)
+        | Command::StoreSafetyIntent(_)
+        | Command::PrepareSafety(_)
+        | Command::ClaimSafety(_)
+        | Command::FinishSafety(_)
+        | Command::AcknowledgeOutbox(_)
+        | Command::ProveStopPath(..)
+        | Command::RootAct(_) => None,
+        // The cluster keeps running during a stop.
+        Command::Bootstrap(_)
+        | Command::Tick(..)
+        | Command::Rejoin(_)
+        | Command::CountBoot(_)
+        | Command::Checkpoint => None,
+    };
+    let mut acts = Vec::from_iter(act());
+    if let Command::AuthorizePolicy(it) = command {
+        acts.extend(
+            it.receipts
+                .iter()
+                .filter_map(|it| signer(it.key()))
+                .map(Act::Statement),
+        );
+    }
+    acts
+}
+
+fn act_in_mission<'a>(
+    state: &'a Authority,
+    command: &MissionCommandV1,
+    caller: &'a SubjectId,
+) -> Option<Act<'a>> {
+    if Bug::MissionIgnoresRed.planted() || Bug::RunIgnoresRed.planted() {
+        return None;
+    }
+    let number = command.mission;
+    let work = || {
+        Some(Act::Run(
+            number,
+            state
+                .mission(number)
+                .and_then(Mission::repository_of_work)?,
+            caller,
+        ))
+    };
+    match &command.act {
+        MissionActV1::Spend(..) | MissionActV1::Complete(_) => Some(Act::Mission(number, caller)),
+        MissionActV1::Assign(_) => Some(Act::Consent(caller, None)),
+        MissionActV1::Run(_, act) => match &**act {
+            RunActV1::Review(_, _, answer) if answer.verdict != ReviewVerdict::Approve => None,
+            RunActV1::Start(_)
+            | RunActV1::Deliver(..)
+            | RunActV1::Review(..)
+            | RunActV1::TakeOver(_)
+            | RunActV1::Seal(_)
+            | RunActV1::Reveal(..)
+            | RunActV1::Choose(_) => work(),
+            RunActV1::Fail(..) | RunActV1::Clean => None,
+        },
+        MissionActV1::New(_)
+        | MissionActV1::Ready(_)
+        | MissionActV1::Claim(_)
+        | MissionActV1::Branch(_)
+        | MissionActV1::Enter(_)
+        | MissionActV1::Park(_)
+        | MissionActV1::Cancel
+        | MissionActV1::Record(_)
+        | MissionActV1::GiveUp(_)
+        | MissionActV1::Note(_) => None,
+    }
+}
+
+fn act_about_evidence<'a>(
+    state: &'a Authority,
+    act: &EvidenceActV1,
+    signer: &'a SubjectId,
+) -> Option<Act<'a>> {
+    match act {
+        EvidenceActV1::Measure(_) => Some(Act::Statement(signer)),
+        EvidenceActV1::Seal(intent, _) => {
+            let land = state.intents.get(intent)?.intent.payload.land()?;
+            Some(Act::Check(&land.resource.repository, signer))
+        }
+        EvidenceActV1::Gate(mission, _) | EvidenceActV1::Review(mission, ..) => {
+            Some(Act::Mission(*mission, signer))
+        }
+        EvidenceActV1::Request(_) | EvidenceActV1::MarkWrong(..) | EvidenceActV1::Reveal(..) => {
+            None
+        }
+    }
+}
