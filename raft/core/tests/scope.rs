@@ -40,10 +40,10 @@ authorized: * land repo m1 agent gate intent
 prepared: * land repo m1 agent gate intent
 committed: * land repo m1 agent gate intent
 effect_claimed: * land repo m1 agent gate intent
-proven: * repo m1 agent runner
+proven: * repo m1 agent runner intent
 proven: alice
-proven: * repo m1 agent runner
-closed: * repo m1 agent
+proven: * repo m1 agent runner intent
+closed: * repo m1 agent intent
 # a panel and a run
 confirmed: alice
 panel_sealed: * land repo m1 agent worker
