@@ -66,9 +66,7 @@ fn an_act_of_the_root_freezes_everything_until_persons_reset() {
     organism.spawn_with("sentinel", &[&format!("builds={list}")]);
     organism.start_all();
     organism.propose_and_approve(&["reset", "--cause", "the new build is known"]);
-    eventually("the organism is green again", STEP_TIMEOUT, || {
-        (organism.status()["state"] == "green").then_some(())
-    });
+    organism.wait_until_green();
     // This node may be behind the nodes that answered above.
     eventually(
         "n1 counts one reset and one act of the root",
@@ -125,7 +123,7 @@ fn a_later_build_freezes_nothing(organism: &Organism, list: &str) {
         (organism.status()["parties"][0]["pins"]["builds"] == builds.as_str()).then_some(())
     });
     pins_are_shown(organism, &builds);
-    assert_eq!(organism.status()["state"], "green");
+    organism.wait_until_green();
     // A verifier that has not read the new roster yet ends the first ballot.
     let mut attempts = 0;
     eventually("a change lands without a reset", STEP_TIMEOUT, || {
@@ -235,9 +233,7 @@ fn the_root_replaces_lost_keys_while_a_stop_is_under_way() {
         latch(&organism, "terminal_at")
     });
     organism.propose_and_approve(&["reset", "--cause", "all keys are replaced"]);
-    eventually("the organism is green again", STEP_TIMEOUT, || {
-        (organism.status()["state"] == "green").then_some(())
-    });
+    organism.wait_until_green();
     organism.promote_step_by_step("agent");
     let landed = organism.commit("after");
     organism

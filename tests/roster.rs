@@ -181,8 +181,7 @@ fn a_build_raises_the_alarm_only_while_its_role_has_a_list_without_it() {
     organism
         .land(&organism.commit("listed"), 60)
         .assert_exit(0, &[]);
-    let status = organism.tool(&["status"]);
-    status.assert_exit(0, &[]);
+    let status = organism.wait_until_green();
     assert!(
         status.out.contains("UNLISTED BUILD on node n2"),
         "{status:#?}"

@@ -364,7 +364,7 @@ fn repairs_an_organism_that_still_works() {
 
 fn begin(organism: &mut Organism, page: &mut Page) {
     page.types(organism, "export REDLATCH_CONFIG");
-    page.types(organism, "redlatch status");
+    page.repeats(organism, "redlatch status", |it| it.code == Some(0));
     // It also judges the temporary folder of this test.
     let doctor = page.tries(organism, "redlatch doctor");
     assert!(matches!(doctor.code, Some(0 | 1)), "{doctor:#?}");

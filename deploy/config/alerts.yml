@@ -1,5 +1,19 @@
 # Alerting rules for Prometheus. List this file under `rule_files`. docs/reference/metrics.md explains the metrics.
 groups:
+  - name: redlatch-health
+    # `redlatch console watch` serves these metrics. They are the verdict of `redlatch status`.
+    rules:
+      - alert: RedlatchStopped
+        expr: max(redlatch_health_problems_count{effect="stopped"}) > 0
+        annotations:
+          runbook_url: file:///usr/share/doc/redlatch/docs/runbook/mistaken-red.md
+          summary: "A RED is open, or something is stopped"
+      - alert: RedlatchUnavailable
+        expr: max(redlatch_health_problems_count{effect="unavailable"}) > 0
+        for: 1m
+        annotations:
+          summary: "Nothing can land in a repository, or a RED would not get through"
+          description: "`redlatch status` names the party that is missing."
   - name: redlatch-stop-path
     rules:
       - alert: RedlatchEpochBumps

@@ -243,7 +243,9 @@ impl<S: Store> Verifier for VerifierService<S> {
     ) -> Result<Response<v1::KeyResponse>, Status> {
         check_role(&request, Call::Key)?;
         let package = self.0.signer.public_key_package().await;
+        let judged = self.0.signer.judged_repositories().await;
         Ok(Response::new(v1::KeyResponse {
+            judged: judged.map(|repositories| v1::Judged { repositories }),
             verifier: self.0.name.clone(),
             public_key_package: package.map(|it| it.to_canonical()),
             can_sign: self.0.signer.can_sign().await,

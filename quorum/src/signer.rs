@@ -92,6 +92,8 @@ struct SignerState {
     public: Option<PublicKeyPackageV1>,
     /// The constitution in force.
     constitution: Option<Arc<ConstitutionV1>>,
+    /// The only repositories that the evaluators can judge. `None` if they can judge all.
+    judged: Option<Vec<String>>,
 }
 
 /// Votes and signs for this verifier.
@@ -148,6 +150,7 @@ impl<S: Store> Signer<S> {
             rng: parts.rng,
             public: None,
             constitution: None,
+            judged: None,
         };
         Signer {
             writer: BallotWriter::new(parts.store.clone(), parts.vault),
@@ -190,6 +193,7 @@ impl<S: Store> Signer<S> {
             self.metrics
                 .set_key_epoch(terms.quorum_key().map(|key| key.epoch));
             state.constitution = Some(Arc::new(trust.in_force().constitution.clone()));
+            state.judged = self.panel.repositories(&trust.in_force().repositories);
             state.verifier.adopt(terms, share);
             let epoch = trust.in_force().autonomy_epoch;
             state.verifier.observe_epoch(epoch);
@@ -200,6 +204,11 @@ impl<S: Store> Signer<S> {
     pub(crate) async fn public_key_package(&self) -> Option<PublicKeyPackageV1> {
         let state = self.state.lock().await.ok()?;
         state.public.clone()
+    }
+
+    /// The only repositories that this verifier can judge. `None` if it can judge all.
+    pub(crate) async fn judged_repositories(&self) -> Option<Vec<String>> {
+        self.state.lock().await.ok()?.judged.clone()
     }
 
     /// Whether this verifier can vote now.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted};
 use redlatch_link::nodes::Nodes;
 use redlatch_link::world::{self, Monotonic};
+use redlatch_proto::v1::PartyReport;
 use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;
@@ -22,6 +23,7 @@ use redlatch_types::event::Event;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_watch::outbox::Memory;
+use tokio::sync::watch;
 
 use crate::alarm::FatalCause;
 use crate::context::SentinelContext;
@@ -99,12 +101,14 @@ pub(crate) async fn prove<S: Store>(
     }
 }
 
-/// Updates the metrics, and the condition that says whether the outbox allows a GREEN.
+/// Updates the metrics, the report for callers, and the condition that says whether the outbox allows a GREEN.
 pub(crate) async fn update_metrics<S: Store>(
     context: Arc<SentinelContext<S>>,
     condition: Condition,
+    report: watch::Sender<PartyReport>,
 ) {
     while let Ok(unsound_reason) = context.update_metrics().await {
+        report.send_replace(context.metrics.report(unsound_reason.as_deref()));
         match unsound_reason {
             None => condition.met(),
             Some(why) => condition.unmet(why),

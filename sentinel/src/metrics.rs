@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use redlatch_link::world::Monotonic;
+use redlatch_proto::v1::PartyReport;
 use redlatch_service::diagnostics::{Counter, CounterName, Gauge, GaugeName, Registry};
 use redlatch_types::OutboxEpoch;
 use redlatch_types::records::Verdict;
@@ -22,6 +23,9 @@ const OLDEST: GaugeName = GaugeName::new("redlatch_sentinel_outbox_oldest_age_mi
 const BEAT_AGE: GaugeName = GaugeName::new("redlatch_sentinel_beat_age_milliseconds");
 const PROOF_AGE: GaugeName = GaugeName::new("redlatch_sentinel_stop_path_age_milliseconds");
 const GENERATION: GaugeName = GaugeName::new("redlatch_sentinel_writer_generation_number");
+
+/// After this long without an answered beat, the sentinel reports that the actuator does not answer.
+const BEAT_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// Label of an answer without a verdict.
 pub(crate) const SILENT: &str = "silent";
@@ -219,6 +223,19 @@ impl SentinelMetrics {
         self.oldest
             .set(oldest.unwrap_or(Duration::ZERO).as_millis());
         self.beat_age.set(beat.as_millis());
+    }
+
+    /// What the sentinel tells every caller. `unsound_reason` says why the outbox allows no GREEN.
+    pub(crate) fn report(&self, unsound_reason: Option<&str>) -> PartyReport {
+        let times = self.lock();
+        let is_unanswered = times.beat.elapsed() > BEAT_AGE_MAX;
+        let unanswered = is_unanswered.then(|| "the actuator does not answer it".to_owned());
+        let unsound = unsound_reason.map(|why| format!("its outbox allows no GREEN: {why}"));
+        PartyReport {
+            open_reds: u64::try_from(times.open.len()).unwrap_or(u64::MAX),
+            unready: unanswered.or(unsound).unwrap_or_default(),
+            ..PartyReport::default()
+        }
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Times> {

@@ -34,7 +34,7 @@ use redlatch_watch::outbox::{self, Corrupt, OtherMemories, Writer};
 use redlatch_watch::signals::Signal;
 use redlatch_watch::verdict::Identity;
 use redlatch_watch::{Alarms, Causes, Judge, Officers, Outbox, Pulses, Rules, Signals};
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::{Mutex, Notify, watch};
 
 use crate::alarm::Alarm;
 use crate::context::{SentinelContext, SentinelState};
@@ -152,9 +152,10 @@ impl SentinelProcess {
         };
         let (context, generation) = assemble(parts, start_state, &genesis, &dialer).await?;
         let follower = follower(&context, &dialer, &node_addresses).await?;
+        let (report, reported) = watch::channel(Default::default());
         let routes = Routes::new()
             .service(SentinelService::server(Arc::clone(&context)))
-            .service(party_service.server());
+            .service(party_service.reporting(reported));
         let mut running = Running::default();
         running.serve(listener, routes);
         let alarm = context.alarm.clone();
@@ -166,6 +167,7 @@ impl SentinelProcess {
         running.spawn(follow::update_metrics(
             Arc::clone(&context),
             conditions.outbox,
+            report,
         ));
         let actuator = ExpectedParty::new(actuator, genesis.kind);
         running.spawn(monitor_party(

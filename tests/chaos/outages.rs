@@ -105,8 +105,15 @@ impl Stage {
             names.iter().for_each(|it| organism.kill(it));
             wait_for_status(organism, hint);
             if names == ["actuator"] {
-                // An agent may not ask the actuator.
-                assert_status_of(organism, "agent", DONE);
+                // An agent may not ask the actuator. Without the sentinel's address it has only the leader's word.
+                eventually("the agent learns of it", STEP_TIMEOUT, || {
+                    let status =
+                        organism.tool_as("agent", &[("REDLATCH_SENTINEL", "")], &["status"]);
+                    status
+                        .out
+                        .contains("the actuator does not answer it")
+                        .then_some(())
+                });
                 assert_status_of(organism, "gate", NOT_AVAILABLE);
             }
         };
@@ -188,7 +195,10 @@ fn a_short_outage_of_any_process_loses_no_decision() {
     stage.land_with_paused_push("kill", |_| (), |_| ());
     stage.land_with_outages_in_the_ballot();
 
-    let Stage { organism, landings } = stage;
+    let Stage {
+        mut organism,
+        landings,
+    } = stage;
     let journal = agreed_journal(&organism, &Caller::of(&organism, "clients/agent"));
     assert_consistent(&organism, &journal);
     let count = |wanted: fn(&Event) -> bool| journal.events.iter().filter(|it| wanted(it)).count();
@@ -199,4 +209,25 @@ fn a_short_outage_of_any_process_loses_no_decision() {
     let mut grants = governance["grants"].as_array().expect("a list").iter();
     let grant = grants.find(|it| it["subject"] == "agent").expect("a grant");
     assert_eq!(grant["committed"], landings.to_string(), "{grant}");
+    status_sees_what_the_journal_does_not(&mut organism);
+}
+
+fn status_sees_what_the_journal_does_not(organism: &mut Organism) {
+    for name in ["v1", "v2"] {
+        organism.kill(name);
+        organism.spawn_with(name, &["evaluate.evaluators="]);
+    }
+    wait_for_status(organism, Some("judge it without v1, v2"));
+
+    for name in ["actuator", "n1", "n2", "n3"] {
+        organism.kill(name);
+    }
+    let raise = ["red", "raise", "--scope", "everything", "--reason", "test"];
+    organism.tool(&raise).assert_exit(DONE, &[]);
+    for caller in ["operator", "agent"] {
+        eventually("the undelivered RED is a stop", STEP_TIMEOUT, || {
+            let status = organism.tool_as(caller, &[], &["status"]);
+            (status.json()["state"] == "stopped").then_some(())
+        });
+    }
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prometheus accepts the alerting rules and every query of the Grafana board. A stop that does not end and an unlisted
-# build raise their alerts. Needs `promtool` in PATH.
+# Prometheus accepts the alerting rules and every query of the Grafana board. A stop, an outage and an unlisted build
+# raise their alerts. Needs `promtool` in PATH.
 set -euo pipefail
 config="$(cd "$(dirname "${BASH_SOURCE[0]}")/../../deploy/config" && pwd)"
 work="$(mktemp -d)"
@@ -46,5 +46,26 @@ tests:
               description: "\`redlatch status\` names it. docs/operate/upgrade.md says what to do."
       - eval_time: 7m
         alertname: RedlatchBuildUnlisted
+  - interval: 1m
+    input_series:
+      - series: redlatch_health_problems_count{effect="stopped"}
+        values: 0 0 1
+      - series: redlatch_health_problems_count{effect="unavailable"}
+        values: 1 0 1 1
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RedlatchUnavailable
+      - eval_time: 2m
+        alertname: RedlatchStopped
+        exp_alerts:
+          - exp_annotations:
+              runbook_url: file:///usr/share/doc/redlatch/docs/runbook/mistaken-red.md
+              summary: A RED is open, or something is stopped
+      - eval_time: 3m
+        alertname: RedlatchUnavailable
+        exp_alerts:
+          - exp_annotations:
+              summary: Nothing can land in a repository, or a RED would not get through
+              description: "\`redlatch status\` names the party that is missing."
 END
 promtool test rules test.yml

@@ -493,9 +493,15 @@ impl Organism {
         });
         self.propose_and_approve(&["reset", "--cause", cause]);
         self.supervise_until_ready(&PROCESSES.map(|(name, ..)| name));
-        eventually("the organism is green again", STEP_TIMEOUT, || {
-            (self.status()["state"] == "green").then_some(())
-        });
+        self.wait_until_green();
+    }
+
+    /// Waits until `redlatch status` ends with 0, and returns its answer. One late beat makes it end with 1.
+    #[track_caller]
+    pub fn wait_until_green(&self) -> Answer {
+        eventually("the organism is green", STEP_TIMEOUT, || {
+            Some(self.tool(&["status"])).filter(|it| it.code == Some(0))
+        })
     }
 
     /// Stops a process, unless it has ended already.

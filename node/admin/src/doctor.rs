@@ -14,16 +14,20 @@ mod peers;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
-use redlatch_client::Failure;
-use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, Severity, Trouble};
+use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, Effect, Problem, Severity, Trouble};
+use redlatch_client::{Client, ClientConfig, Failure};
 use redlatch_link::transport::Credentials;
 use redlatch_link::{Role, world};
 
 use configuration::{Called, Configuration};
 use judge::{Contact, HostFacts, PeerFacts};
+
+/// How long each party may take to answer the question for the organism's state.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Options of `redlatch doctor`.
 #[derive(Args)]
@@ -47,7 +51,9 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
     if configurations.is_empty() && troubles.is_empty() {
         troubles.push(not_installed(folder));
     }
-    let (hosts, peers) = examine(&configurations).await;
+    let ((hosts, peers), problems) =
+        futures::join!(examine(&configurations), organism(&configurations));
+    troubles.extend(problems.into_iter().flatten().filter_map(of_problem));
     let now_ms = world::now_unix_ms();
     troubles.extend(hosts.iter().flat_map(|it| judge::host(it, now_ms)));
     troubles.extend(peers.iter().filter_map(judge::peer));
@@ -59,6 +65,26 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
         troubles,
         peers: peers.into_iter().map(asked_peer).collect(),
     }
+}
+
+/// The problems that `status` names. `None` if the host has no client that may ask, which other findings explain.
+async fn organism(configurations: &[Configuration]) -> Option<Vec<Problem>> {
+    let own = configurations
+        .iter()
+        .find(|it| it.kind.file == "client.toml")?;
+    let client = Client::open(ClientConfig::read(&own.path).ok()?).ok()?;
+    let client = client.without_storing().with_deadline(STATUS_TIMEOUT);
+    Some(client.status().await.ok()?.problems)
+}
+
+/// A finding, unless the organism is green despite the problem.
+fn of_problem(problem: Problem) -> Option<Trouble> {
+    (problem.effect != Effect::Degraded).then(|| Trouble {
+        severity: Severity::Broken,
+        place: "organism".to_owned(),
+        what: problem.text,
+        next: problem.next,
+    })
 }
 
 /// Gathers all facts. Everything that may take time happens at the same time.

@@ -2,6 +2,7 @@
 
 use redlatch_client::answer::{Decimal, Fact, Manifest, Present};
 use redlatch_client::describe::short;
+use redlatch_client::escape;
 use redlatch_terminal::{Common, Done, output};
 
 pub(crate) async fn run(common: &Common) -> Done {
@@ -39,7 +40,11 @@ fn text(manifest: &Manifest) -> String {
         "DIGEST",
         "DETAIL",
     ];
-    let facts = output::table(&headings, &Vec::from_iter(manifest.facts.iter().map(fact)));
+    let mut facts = output::table(&headings, &Vec::from_iter(manifest.facts.iter().map(fact)));
+    for it in &manifest.problems {
+        let line = escape::line(&it.text);
+        facts.push_str(&format!("{}: {line}\n", it.effect.word()));
+    }
     if manifest.present.is_empty() {
         return facts;
     }

@@ -4,18 +4,15 @@ use std::io::{IsTerminal, stdout};
 use std::time::Duration;
 
 use clap::Args;
-use redlatch_client::answer::{AskedVerifier, Certificate, Node, Pinned, State, Status};
+use redlatch_client::answer::{AskedVerifier, Certificate, Effect, Node, Pinned, State, Status};
 use redlatch_client::{Client, escape};
 use redlatch_link::world;
 use redlatch_terminal::output::{self, Format, Reader};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::limits::{HOUR_MS, PROOF_LEVEL};
 
-/// Nothing is stopped, a majority with a leader answers, and no needed party is known to be down.
 const EXIT_GREEN: u8 = 0;
-/// No majority answers, there is no leader, or a needed party is known to be down.
 const EXIT_ERROR: u8 = 1;
-/// Something is latched, frozen or held.
 const EXIT_STOPPED: u8 = 2;
 
 /// Pause between two answers of `--watch`.
@@ -92,7 +89,7 @@ fn text(report: &Status) -> String {
         text.push_str(&format!("{name} has no named check, so any command counts there: see redlatch propose check --help\n"));
     }
     for hint in &report.hints {
-        text.push_str(&format!("hint: {hint}\n"));
+        text.push_str(&format!("hint: {}\n", escape::line(hint)));
     }
     text
 }
@@ -121,6 +118,12 @@ fn summary(report: &Status) -> String {
         pairs.push(("backup", format!("{} h ago", age.0 / HOUR_MS)));
     }
     let mut text = output::lines(&pairs);
+    // An outage is shown as a hint.
+    let problems = report.problems.iter();
+    for it in problems.filter(|it| it.effect != Effect::Unavailable) {
+        let line = escape::line(&it.text);
+        text.push_str(&format!("{:<12}{line}\n", it.effect.word()));
+    }
     for stop in &report.stops {
         text.push_str(&format!("stop        {stop}\n"));
     }

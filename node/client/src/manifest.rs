@@ -9,25 +9,17 @@ use redlatch_types::records::Ingress;
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};
 
-use crate::answer::{Decimal, Fact, Manifest, Node, Present, State, Status, json};
+use crate::answer::{Decimal, Fact, Manifest, Node, Present, Status, json};
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::health::Observed;
 use crate::in_force::InForce;
-use crate::status;
+use crate::observe;
 
 /// How long each node may take.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many characters of an activity are sent. Each has at most four of the 200 bytes that a node accepts.
 const ACTIVITY_CHARS_MAX: usize = 50;
-
-/// What the nodes have answered.
-struct Observed {
-    status: Status,
-    /// Nodes answer this only with a majority behind them.
-    rules: Option<InForce>,
-    /// The list of each node that has answered.
-    present: Vec<Vec<v1::Present>>,
-}
 
 impl Client {
     /// Asks all nodes. What they do not answer is `unknown` in the manifest.
@@ -37,17 +29,11 @@ impl Client {
     pub async fn manifest(&self) -> Result<Manifest, Failure> {
         let timeout = self.deadline().min(NODE_TIMEOUT);
         let client = &self.for_call().await?.with_deadline(timeout);
-        let (status, rules, present) = futures::join!(
-            status::of_nodes(client),
-            client.in_force(),
-            client.nodes.presence(None, timeout)
-        );
-        let observed = Observed {
-            status: status?,
-            rules: rules.ok(),
-            present: present.into_iter().map(|it| it.present).collect(),
-        };
-        Ok(assemble(&observed, world::now_unix_ms()))
+        let (facts, rules) = futures::join!(observe::facts(client), client.in_force());
+        let ((mut status, observed), rules) = (facts?, rules.ok());
+        status.judge(rules.as_ref(), &observed);
+        let now_ms = world::now_unix_ms();
+        Ok(assemble(&status, rules.as_ref(), &observed, now_ms))
     }
 
     /// Tells the nodes what a connection of this subject does. Without an activity, the connection has ended. A node
@@ -110,9 +96,16 @@ impl Fact {
     }
 }
 
-fn assemble(observed: &Observed, now_ms: u64) -> Manifest {
-    let mut facts = Vec::from(of_nodes(observed, now_ms));
-    facts.extend(of_rules(observed.rules.as_ref()));
+/// The manifest of a judged status. Nodes show the `rules` only with a majority behind them.
+pub fn assemble(
+    status: &Status,
+    rules: Option<&InForce>,
+    observed: &Observed,
+    now_ms: u64,
+) -> Manifest {
+    let is_fresh = rules.is_some() && status.has_majority();
+    let mut facts = Vec::from(of_nodes(status, is_fresh, now_ms));
+    facts.extend(of_rules(rules));
     let present = merged(&observed.present);
     let presence = Fact::unknown("connections", "memory of the nodes");
     facts.push(match observed.present.is_empty() {
@@ -124,10 +117,11 @@ fn assemble(observed: &Observed, now_ms: u64) -> Manifest {
     });
     let mut manifest = Manifest {
         schema: "OrganismManifestV1".to_owned(),
-        organism_id: observed.status.organism.clone(),
+        organism_id: status.organism.clone(),
         generated_at: rfc3339(now_ms),
         facts,
         present,
+        problems: status.problems.clone(),
         manifest_sha256: String::new(),
     };
     manifest.manifest_sha256 = Digest::of(json(&manifest).as_bytes()).to_string();
@@ -135,14 +129,8 @@ fn assemble(observed: &Observed, now_ms: u64) -> Manifest {
 }
 
 /// The facts that a node reports on its own. Without a majority they are as old as that node's last entry.
-fn of_nodes(observed: &Observed, now_ms: u64) -> [Fact; 4] {
-    let status = &observed.status;
-    let answering = || {
-        status
-            .nodes
-            .iter()
-            .filter(|it| it.unreachable.is_none() && !it.earlier_history)
-    };
+fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
+    let answering = || status.answering();
     let newest: Option<&Node> = answering().max_by_key(|it| it.applied);
     let fact = |name, value: String| {
         let Some(node) = newest else {
@@ -150,7 +138,7 @@ fn of_nodes(observed: &Observed, now_ms: u64) -> [Fact; 4] {
         };
         let fact =
             Fact::unknown(name, &format!("node {}", node.name)).with(value, node.tree_size.0, None);
-        match observed.rules.is_some() && status.state != State::Unavailable {
+        match is_fresh {
             true => fact,
             false => Fact {
                 freshness: "stale".to_owned(),
@@ -272,12 +260,7 @@ mod tests {
 
     #[test]
     fn knows_nothing_without_answers() {
-        let observed = Observed {
-            status: Status::default(),
-            rules: None,
-            present: Vec::new(),
-        };
-        let facts = assemble(&observed, 1).facts;
+        let facts = assemble(&Status::default(), None, &Observed::default(), 1).facts;
         assert!(
             facts
                 .iter()
@@ -296,14 +279,7 @@ mod tests {
             nodes: vec![node],
             ..Status::default()
         };
-        let manifest = assemble(
-            &Observed {
-                status,
-                rules: None,
-                present: Vec::new(),
-            },
-            61_000,
-        );
+        let manifest = assemble(&status, None, &Observed::default(), 61_000);
         let stops = &manifest.facts[1];
         assert_eq!(
             (stops.value.as_deref(), stops.freshness.as_str()),

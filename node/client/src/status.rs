@@ -4,7 +4,6 @@ mod backup;
 mod certificates;
 mod ends;
 mod hints;
-mod outages;
 mod pins;
 mod verifiers;
 
@@ -17,33 +16,25 @@ use redlatch_link::world;
 use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::Name;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
-use redlatch_types::records::{OutcomeKind, RosterNode};
+use redlatch_types::records::RosterNode;
 
-use crate::answer::{Decimal, Drift, Node, PendingRollback, State, Status, UnlistedBuild};
+use crate::answer::{Decimal, Drift, Node, PendingRollback, Status, UnlistedBuild};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
-const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl Client {
-    /// Asks all nodes, and the other parties that this subject may ask.
-    ///
-    /// # Errors
-    /// [`Failure`] if no node accepts the caller. An outage is a part of the answer.
-    pub async fn status(&self) -> Result<Status, Failure> {
-        let client = &self.for_call().await?;
-        of_all(client).await
-    }
-}
+/// The nodes' part of a status, and the leader's reports about the sentinel and the verifiers.
+pub(crate) type Reported = (Status, Vec<v1::PartyReport>);
 
-async fn of_all(client: &Client) -> Result<Status, Failure> {
+/// Every detail of a status, with the rules in force. Its state is still that of the nodes alone.
+pub(crate) async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure> {
     let deadline = client.left().min(NODE_TIMEOUT);
-    let (answers, (parties, party_certificates), verifiers, down) = futures::join!(
+    let (answers, (parties, party_certificates), verifiers) = futures::join!(
         ask_nodes(client, true),
         pins::ask(client, deadline),
         verifiers::ask(client, deadline),
-        outages::ask(client, deadline),
     );
     let mut report = report(client, &answers)?;
     let own_certificate = [client.certificate()].into_iter();
@@ -54,13 +45,14 @@ async fn of_all(client: &Client) -> Result<Status, Failure> {
     );
     report.parties = parties;
     report.verifiers = verifiers;
-    add_backup_and_hints(client, &mut report).await;
-    let outages = outages::hints(&down, &client.rosters().roster().verifiers, &report);
-    if report.state == State::Green && !outages.is_empty() {
-        report.state = State::Unavailable;
-    }
-    report.hints.extend(outages);
-    Ok(report)
+    let rules = add_backup_and_hints(client, &mut report).await;
+    Ok(((report, reports_of_leader(&answers)), rules))
+}
+
+fn reports_of_leader(answers: &[Result<ClusterResponse, CallError>]) -> Vec<v1::PartyReport> {
+    let leaders = answers.iter().flatten().filter(|it| it.role == "leader");
+    let latest = leaders.max_by_key(|it| (it.history, it.term));
+    latest.map(|it| it.parties.clone()).unwrap_or_default()
 }
 
 impl Status {
@@ -74,8 +66,8 @@ impl Status {
     }
 }
 
-/// Adds the age of the last backup, and what operators should do next.
-async fn add_backup_and_hints(client: &Client, report: &mut Status) {
+/// Adds the age of the last backup, and what operators should do next. Returns the rules, if a node shows them.
+async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<InForce> {
     let backup = match client.backup() {
         Some(folder) => backup::last(folder, client.genesis.organism_id()),
         None => Ok(None),
@@ -89,10 +81,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) {
     let now_ms = world::now_unix_ms();
     let signed_at_ms = backup.as_ref().map(|it| it.signed_at_ms);
     report.backup_age_ms = signed_at_ms.map(|it| now_ms.saturating_sub(it).into());
-    let answers = |voter: &&RosterNode| {
-        let mut answering = report.nodes.iter().filter(|it| it.unreachable.is_none());
-        answering.any(|it| it.name == voter.name.as_str() && !it.earlier_history)
-    };
+    let answers = |voter: &&RosterNode| report.answering().any(|it| it.name == voter.name.as_str());
     let roster = client.rosters().roster();
     let answering = roster.voters().filter(answers).count();
     let mut in_force = None;
@@ -114,6 +103,10 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) {
         backed_up: backup.map(|it| it.checkpoint.origin.history),
     };
     report.hints = situation.hints();
+    if report.rollbacks.len() >= redlatch_model::view::ROLLBACKS_MAX {
+        let hint = "more rollbacks may exist: redlatch red show lists all";
+        report.hints.push(hint.to_owned());
+    }
     if let Some(in_force) = &in_force {
         report
             .hints
@@ -131,15 +124,22 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) {
             .filter(|it| !has_checks(it));
         report.unchecked_repositories = unchecked.map(ToString::to_string).collect();
     }
+    in_force
 }
 
-/// What the nodes alone report, without digests of their state. Cheap enough to ask every second.
+/// What the nodes alone report, without digests of their state. Cheap enough to ask every second. Its state is not the
+/// verdict of [`Client::status`]: it says only whether the nodes have a stop, and a majority with a leader.
 ///
 /// # Errors
 /// [`Failure`] if no node accepts the caller.
 pub async fn of_nodes(client: &Client) -> Result<Status, Failure> {
+    Ok(with_reports(client).await?.0)
+}
+
+/// Like [`of_nodes`], with the leader's reports.
+pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
     let answers = ask_nodes(client, false).await;
-    report(client, &answers)
+    Ok((report(client, &answers)?, reports_of_leader(&answers)))
 }
 
 /// The answer of each member, in the order of the members. A node reads its whole state for `state_digest`.
@@ -176,7 +176,9 @@ fn report(
             ..node_answer(&member.name, &member.address, answer)
         }
     });
-    Ok(judge(client, nodes.collect(), answers))
+    let mut status = summary(client, nodes.collect(), answers);
+    status.judge_nodes();
+    Ok(status)
 }
 
 /// Whether a node is in the current history of the journal. Otherwise it has missed a recovery. Such a node may have
@@ -232,7 +234,7 @@ fn difference(a: u64, b: u64) -> i64 {
     i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
 }
 
-fn judge(
+fn summary(
     client: &Client,
     nodes: Vec<Node>,
     answers: &[Result<ClusterResponse, CallError>],
@@ -246,18 +248,6 @@ fn judge(
     let newest = answered().max_by_key(|status| status.applied).cloned();
     let newest = newest.unwrap_or_default();
     let stops: BTreeSet<String> = answered().flat_map(|it| it.stops.clone()).collect();
-    let has_held_red = answered().any(|status| status.held_reds > 0);
-    let majority = answered().count() > answers.len() / 2;
-    let has_leader = answered().any(|status| status.role == "leader");
-    // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
-    let done = OutcomeKind::Done.word();
-    let has_open_rollback = newest.rollbacks.iter().any(|it| it.state != done);
-    let nothing_stopped = stops.is_empty() && !has_held_red && !has_open_rollback;
-    let state = match (nothing_stopped, majority && has_leader) {
-        (false, _) => State::Stopped,
-        (true, true) => State::Green,
-        (true, false) => State::Unavailable,
-    };
     let (stop_path_age_ms, stop_path_proven) = stop_path(&newest);
     Status {
         history: history.into(),
@@ -268,7 +258,6 @@ fn judge(
         organism: client.genesis.organism_id().to_string(),
         organism_name: client.genesis.organism_name.to_string(),
         development: newest.development,
-        state,
         mode: newest.active_mode,
         autonomy_epoch: newest.autonomy_epoch.into(),
         quorum_key_epoch: newest.quorum_key_epoch.into(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+pub(crate) use redlatch_client::health::span as duration;
 use redlatch_client::{Failure, escape};
 use redlatch_link::world;
 use redlatch_model::view::shorten;
@@ -100,16 +101,6 @@ fn abridged(escaped: &str) -> Markup {
 /// A time. The page's script shows it in the reader's zone.
 pub(crate) fn time(ms: u64) -> Markup {
     html! { time datetime=(rfc3339(ms)) { (rfc3339(ms)) } }
-}
-
-/// A length of time in its largest useful unit.
-pub(crate) fn duration(ms: u64) -> String {
-    match ms / 60_000 {
-        0 => "under 1 min".to_owned(),
-        minutes @ 1..120 => format!("{minutes} min"),
-        minutes @ 120..2_880 => format!("{} h", minutes / 60),
-        minutes => format!("{} days", minutes / 1_440),
-    }
 }
 
 pub(crate) fn age(since_ms: u64) -> String {

@@ -395,7 +395,9 @@ mod tests {
     async fn the_shared_page_has_no_route_for_a_decision_or_a_stop() {
         let intent = format!("/intents/{}", "ab".repeat(32));
         let shared = shared_page::routes(context(true, live::tests::running()));
-        assert_eq!(status(&shared, Method::GET, "/").await, StatusCode::OK);
+        for path in ["/", "/metrics"] {
+            assert_eq!(status(&shared, Method::GET, path).await, StatusCode::OK);
+        }
         for (method, path) in [
             (Method::GET, intent.clone()),
             (Method::POST, format!("{intent}/question")),

@@ -2,14 +2,12 @@
 //!
 //! ```text
 //!   nodes: status, intents, missions, rules ──────┐
-//!   sentinel: open REDs ──────────────────────────┼─▶ LiveView ─▶ pages, notifications
-//!   actuator: blocked scopes ─────────────────────┘
+//!   services: open REDs, blocked scopes, calls ───┴─▶ LiveView, judged as by `status` ─▶ pages, notifications
 //! ```
 //!
 //! Nothing here is proven. The page of an intent proves what a person signs. If an answer is missing, the view says so
 //! and keeps the earlier content with its age.
 
-mod health;
 pub(crate) mod missions;
 
 use std::collections::BTreeMap;
@@ -17,12 +15,12 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{OptionFuture, join_all};
-use redlatch_client::answer::{Blocks, Hold, Manifest, Outbox, State, Status, View};
+use futures::future::join_all;
+use redlatch_client::answer::{Blocks, Effect, Manifest, Problem, State, Status};
 use redlatch_client::approve::person::Person;
+use redlatch_client::health::Observed;
 use redlatch_client::in_force::InForce;
-use redlatch_client::red::show;
-use redlatch_client::{Client, Failure, block, status};
+use redlatch_client::{Client, Failure, block, manifest, observe, status};
 use redlatch_journal::IndexKey;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
@@ -54,10 +52,8 @@ const FETCHES_MAX: usize = 32;
 #[derive(Clone, Default)]
 pub(crate) struct LiveView {
     pub(crate) status: Status,
-    /// What the actuator blocks. `None` if the console's key may not ask.
-    pub(crate) held: Option<View<Hold>>,
-    /// The sentinel's open REDs. `None` if the console's key may not ask.
-    pub(crate) outbox: Option<View<Outbox>>,
+    /// What the services have said, at most [`PARTY_INTERVAL`] ago.
+    pub(crate) observed: Observed,
     /// `None` if the latest attempt to read it has failed.
     pub(crate) manifest: Option<Manifest>,
     /// The intents that are not over, the latest first.
@@ -74,10 +70,8 @@ pub(crate) struct LiveView {
     pub(crate) rules: Option<Arc<InForce>>,
     /// One for each ground in the rules.
     pub(crate) stops: Vec<Stop>,
-    /// How many milliseconds ago each service has called a node, by `role/name`.
-    pub(crate) last_calls: BTreeMap<String, u64>,
-    /// Whether every node that answers has listed its callers. Nodes of an earlier build do not.
-    pub(crate) knows_all_calls: bool,
+    /// Since when [`LiveView::alarms`] is not empty.
+    pub(crate) alarmed_since: Option<Monotonic>,
     /// The owner of the console's key. `None` if no person owns it.
     pub(crate) person: Option<String>,
     /// Where persons may be asked, as the constitution lists it. `None` until a node has answered.
@@ -93,13 +87,13 @@ pub(crate) struct LiveView {
 pub(crate) enum Condition {
     /// The latest view is missing or old.
     Unknown,
-    /// Something is latched, frozen or held.
+    /// [`State::Stopped`].
     Stopped,
-    /// No majority of the nodes answers, or there is no leader.
+    /// [`State::Unavailable`].
     Unavailable,
-    /// Nothing is stopped, but a party or a repository needs attention.
+    /// Green, but a party or a repository needs attention.
     Degraded,
-    /// Nothing is stopped.
+    /// Green.
     Running,
 }
 
@@ -112,20 +106,30 @@ impl LiveView {
 
     /// The state of the organism. An answer that is missing never counts as "nothing is stopped".
     pub(crate) fn condition(&self) -> Condition {
-        let is_silent = health::silence(&self.held)
-            .or(health::silence(&self.outbox))
-            .is_some();
-        let is_held = matches!(&self.held, Some(View::Seen(hold)) if !hold.held.is_empty());
-        let has_red = matches!(&self.outbox, Some(View::Seen(outbox)) if !outbox.open.is_empty());
         match self.status.state {
             _ if !self.is_current() => Condition::Unknown,
-            _ if is_held || has_red => Condition::Stopped,
             State::Stopped => Condition::Stopped,
             State::Unavailable => Condition::Unavailable,
-            State::Green if is_silent => Condition::Unknown,
-            State::Green if !self.faults().is_empty() => Condition::Degraded,
-            State::Green => Condition::Running,
+            State::Green if self.status.problems.is_empty() => Condition::Running,
+            State::Green => Condition::Degraded,
         }
+    }
+
+    /// The problems of the status. A view that says nothing about the present has an outage instead.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        if self.is_current() {
+            return self.status.problems.clone();
+        }
+        let why = self.problem.as_deref().unwrap_or("it has no recent answer");
+        let text = format!("the console cannot read the organism: {why}");
+        vec![Problem::unavailable(text, "Run redlatch status")]
+    }
+
+    /// The problems that need a person if they last: outages, and REDs whose stops are not complete.
+    pub(crate) fn alarms(&self) -> Vec<Problem> {
+        let mut problems = self.problems();
+        problems.retain(|it| it.effect == Effect::Unavailable || it.is_open_red());
+        problems
     }
 
     /// Whether a subject is the console's person, or another client of that person.
@@ -185,6 +189,8 @@ pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> Infa
                 Some(failure.text)
             }
         };
+        let since = view.alarmed_since.unwrap_or_else(Monotonic::now);
+        view.alarmed_since = (!view.alarms().is_empty()).then_some(since);
         views.send_replace(Arc::new(view));
         world::sleep(POLL_INTERVAL).await;
     }
@@ -215,9 +221,7 @@ struct Reader {
     client: Client,
     opened_at: Monotonic,
     rules: Arc<InForce>,
-    /// Whether the sentinel and the actuator answer this key.
-    may_ask: [bool; 2],
-    /// When these two were asked last.
+    /// When the services were asked last.
     parties_asked_at: Option<Monotonic>,
 }
 
@@ -233,13 +237,10 @@ impl Reader {
         };
         // After a recovery, the number of a ground may mean another stop.
         view.stops.clear();
-        // Both would refuse a person. Behind a firewall they would look silent for ever.
-        let may_ask = [!client.certificate().0.starts_with("client/"); 2];
         Ok(Reader {
             client,
             opened_at: Monotonic::now(),
             rules: Arc::new(in_force),
-            may_ask,
             parties_asked_at: None,
         })
     }
@@ -250,49 +251,44 @@ impl Reader {
         let asked_at = self.parties_asked_at;
         let is_due = asked_at.is_none_or(|it| it.elapsed() >= PARTY_INTERVAL);
         let known = view.missions.as_deref().unwrap_or_default();
-        let (report, intents, missions, outbox, held, manifest, presence) = futures::join!(
-            status::of_nodes(client),
+        let facts = async {
+            match is_due {
+                true => observe::facts(client).await,
+                false => Ok((status::of_nodes(client).await?, view.observed.clone())),
+            }
+        };
+        let (facts, intents, missions) = futures::join!(
+            facts,
             client.nodes.intents(client.deadline()),
             missions::read(client, &self.rules, known),
-            ask_if(is_due && self.may_ask[0], show::outbox(client)),
-            ask_if(is_due && self.may_ask[1], show::hold(client)),
-            OptionFuture::from(is_due.then(|| client.manifest())),
-            OptionFuture::from(is_due.then(|| client.nodes.presence(None, client.deadline()))),
         );
         if is_due {
-            self.may_ask = [outbox.is_some(), held.is_some()];
             self.parties_asked_at = Some(Monotonic::now());
-            (view.outbox, view.held) = (outbox, held);
-            view.manifest = manifest.and_then(Result::ok);
+            view.manifest = None;
         }
         // Everything else counts also without the missions.
         view.missions = missions.ok();
-        let report = report?;
+        let (mut report, observed) = facts?;
         if report.nodes.iter().all(|it| it.unreachable.is_some()) {
             return Err(Failure::new(ExitCode::Unavailable, "no node answers"));
-        }
-        if let Some(answers) = presence {
-            view.knows_all_calls = answers.len()
-                >= report
-                    .nodes
-                    .iter()
-                    .filter(|it| it.unreachable.is_none())
-                    .count();
-            view.last_calls.clear();
-            for call in answers.into_iter().flat_map(|it| it.last_calls) {
-                let age = view.last_calls.entry(call.party).or_insert(u64::MAX);
-                *age = call.age_ms.min(*age);
-            }
         }
         let has_changed = (&report.stops, report.autonomy_epoch)
             != (&view.status.stops, view.status.autonomy_epoch);
         client.restart_deadline();
         // Without a majority the earlier rules stay, and the status says so.
+        let mut fresh_rules = None;
         if (is_due || has_changed)
             && let Ok(rules) = client.in_force().await
         {
             self.rules = Arc::new(rules);
+            fresh_rules = Some(&*self.rules);
         }
+        report.judge(Some(&self.rules), &observed);
+        if is_due {
+            let now_ms = world::now_unix_ms();
+            view.manifest = Some(manifest::assemble(&report, fresh_rules, &observed, now_ms));
+        }
+        view.observed = observed;
         view.rules = Some(Arc::clone(&self.rules));
         view.origins = Some(origins(&self.rules));
         view.status = report;
@@ -372,21 +368,6 @@ async fn read_waiting(client: &Client, view: &mut LiveView) {
     }
 }
 
-/// The answer of a party. `None` if the party is not to be asked, or does not accept this key.
-async fn ask_if<T>(
-    may_ask: bool,
-    question: impl Future<Output = Result<T, Failure>>,
-) -> Option<View<T>> {
-    if !may_ask {
-        return None;
-    }
-    match question.await {
-        // The key may not ask, or the configuration has no address.
-        Err(failure) if matches!(failure.code, ExitCode::Refused | ExitCode::Usage) => None,
-        answer => Some(show::view(answer)),
-    }
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
@@ -425,24 +406,8 @@ pub(super) mod tests {
         view.problem = Some("no node answers".to_owned());
         assert_eq!(view.condition(), Condition::Unknown);
         let mut view = running();
-        view.held = Some(View::Silent {
-            error: "late".to_owned(),
-        });
-        assert_eq!(view.condition(), Condition::Unknown);
-        let mut view = running();
         view.status.state = State::Unavailable;
         assert_eq!(view.condition(), Condition::Unavailable);
-    }
-
-    #[test]
-    fn a_hold_counts_as_a_stop_before_the_journal_latches_it() {
-        let mut view = running();
-        view.held = Some(View::Seen(Hold {
-            held: vec!["everything".to_owned()],
-            sentinel: String::new(),
-            seen_outbox_epoch: 1_u64.into(),
-        }));
-        assert_eq!(view.condition(), Condition::Stopped);
     }
 
     #[test]
@@ -461,45 +426,5 @@ pub(super) mod tests {
         let mut own = waiting();
         own.proposer = "alice".to_owned();
         assert!(!view.waits_for_me(&own));
-    }
-
-    #[test]
-    fn a_build_degrades_the_organism_only_if_it_is_certainly_unlisted() {
-        let mut world = redlatch_kit::World::new();
-        let authority = &mut world.state.authority;
-        let (listed, vb) = (Digest::of(b"listed"), redlatch_kit::id("vb"));
-        let reported = BTreeMap::from([(vb, "<no digest>".to_owned())]);
-        for (level, list, expected) in [
-            (8, vec![], None),
-            (9, vec![], Some(false)),
-            (9, vec![listed], Some(true)),
-        ] {
-            let governance = authority.governance.as_mut().unwrap();
-            (governance.feature_level, governance.roster.builds.verifiers) = (level, list);
-            let own = (governance.roster.nodes[0].node_id, "unknown");
-            let found = redlatch_model::builds::unlisted(authority, own, &reported);
-            assert_eq!(found.first().map(|it| it.is_certain), expected);
-            let mut view = running();
-            view.rules = InForce::of_genesis(redlatch_kit::development_genesis()).map(Arc::new);
-            view.status.unlisted_builds = found.into_iter().map(Into::into).collect();
-            let fault = (expected == Some(true)).then_some("verifier vb: unlisted build");
-            assert_eq!(view.faults(), fault.as_slice());
-        }
-    }
-
-    #[test]
-    fn a_silent_verifier_degrades_the_organism_and_an_idle_gate_does_not() {
-        let mut view = running();
-        view.rules = InForce::of_genesis(redlatch_kit::development_genesis()).map(Arc::new);
-        assert!(view.parties().iter().all(|it| it.state == "unknown"));
-        let services = view.parties().into_iter().filter(|it| it.role != "gate");
-        view.last_calls = services
-            .map(|it| (format!("{}/{}", it.role, it.name), 0))
-            .collect();
-        view.knows_all_calls = true;
-        assert_eq!(view.condition(), Condition::Running);
-        view.last_calls.insert("verifier/vb".to_owned(), 180_000);
-        assert_eq!(view.condition(), Condition::Degraded);
-        assert_eq!(view.faults(), ["verifier vb: silent for 3 min"]);
     }
 }

@@ -1,5 +1,6 @@
 //! Tells people that something needs them: a signed message to a webhook for each approval and each mission that waits
-//! for persons, for each RED that the journal has latched, for each drift, and for each grant that runs out.
+//! for persons, for each RED that the journal has latched, for each drift, for each grant that runs out, and for each
+//! outage that lasts.
 //!
 //! ```text
 //!   LiveView ─▶ new events ─▶ Queue ─▶ POST, signed ─▶ 2xx: done
@@ -28,6 +29,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_model::view;
 use redlatch_proto::v1;
 use redlatch_terminal::output::{self, note};
+use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::AutonomyGrantV1;
 use redlatch_types::{Digest, MissionNumber};
 use serde::Serialize;
@@ -41,13 +43,15 @@ use queue::{Message, Queue};
 
 /// Timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an outage must last before it is announced. An election or a restart takes less.
+const ALARM_DELAY: Duration = Duration::from_secs(30);
 /// Valid lengths of a secret, in bytes.
 const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 
 /// Options for the webhook that gets notifications.
 #[derive(Args, Clone, Debug)]
 pub(super) struct NotifySettings {
-    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches, a repository drifts or a grant runs out: https://…
+    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches, a repository drifts, a grant runs out or an outage lasts: https://…
     #[arg(long, value_name = "URL", requires = "notify_secret")]
     notify: Option<String>,
     /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64.
@@ -246,14 +250,14 @@ async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue) {
 
 /// Queues a message for every event that had none. Returns whether older messages had to make room.
 fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic) -> bool {
-    let mut is_full = false;
+    let mut is_full = add_alarms(queue, shown, origin, now);
     for stop in &shown.status.stops {
         if let Some(latch) = view::latch_of_stop(stop) {
             let id = format!("red-{}-{latch}", shown.status.organism);
             is_full |= queue.add(id, true, || red_body(latch, stop, origin), now);
         }
     }
-    for drift in shown.status.drifts.iter().filter(|it| it.kind != "unknown") {
+    for drift in shown.status.drifts.iter().filter(|it| it.is_known()) {
         let about = Digest::of(
             format!(
                 "{} {} {}",
@@ -291,6 +295,25 @@ fn add_events(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic)
     for (grant, committed) in &shown.running_out {
         let body = || grant_body(grant, *committed, origin);
         is_full |= queue.add(format!("grant-{}", grant.id()), false, body, now);
+    }
+    is_full
+}
+
+/// Like [`add_events`], for the problems that have lasted. Each day announces them again.
+fn add_alarms(queue: &mut Queue, shown: &LiveView, origin: &str, now: Monotonic) -> bool {
+    let has_lasted = |since| now.since(since) >= ALARM_DELAY;
+    if !shown.alarmed_since.is_some_and(has_lasted) {
+        return false;
+    }
+    let (organism, day) = (&shown.status.organism, world::now_unix_ms() / DAY_MS);
+    let mut is_full = false;
+    for it in shown.alarms() {
+        // The text may contain an age.
+        let (effect, next) = (it.effect.word(), &it.next);
+        let about = format!("{organism} {effect} {} {} {next}", it.party, it.repository);
+        let id = format!("health-{}-{day}", Digest::of(about.as_bytes()));
+        let text = chat_text(&it.text, &format!("{origin}/organism"));
+        is_full |= queue.add(id, true, || body("organism.unhealthy", text, &it), now);
     }
     is_full
 }

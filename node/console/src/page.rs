@@ -115,6 +115,9 @@ fn questions(context: &ConsoleContext, view: &LiveView) -> Markup {
 
 /// The state of the organism, its mode, and the age of both. A missing answer is never shown as running.
 fn strip(view: &LiveView, live: &str) -> Markup {
+    let problems = view.problems();
+    let worst = problems.iter().filter(|it| it.effect == problems[0].effect);
+    let worst = Vec::from_iter(worst.map(|it| it.text.as_str())).join("; ");
     let (tone, word, path, detail) = match view.condition() {
         Condition::Running => (
             Tone::Good,
@@ -122,36 +125,21 @@ fn strip(view: &LiveView, live: &str) -> Markup {
             "/organism",
             "nothing is stopped".to_owned(),
         ),
-        Condition::Degraded => (
-            Tone::Doubt,
-            "Degraded",
-            "/organism",
-            view.faults().join("; "),
-        ),
-        Condition::Unavailable => (
-            Tone::Doubt,
-            "Degraded",
-            "/organism",
-            "no leader or no majority, so nothing can be decided".to_owned(),
-        ),
+        Condition::Degraded => (Tone::Doubt, "Degraded", "/organism", worst),
+        Condition::Unavailable => (Tone::Bad, "Unavailable", "/organism", worst),
+        Condition::Stopped if view.stops.is_empty() => (Tone::Bad, "Stopped", "/stops", worst),
         Condition::Stopped => (
             Tone::Bad,
             "Stopped",
             "/stops",
             scopes(view.stops.iter().flat_map(|it| &it.ground.scopes)),
         ),
-        Condition::Unknown => {
-            let why = view
-                .problem
-                .clone()
-                .unwrap_or_else(|| view.faults().join("; "));
-            (
-                Tone::Doubt,
-                "Unknown",
-                "/organism",
-                format!("do not rely on this page: {why}"),
-            )
-        }
+        Condition::Unknown => (
+            Tone::Doubt,
+            "Unknown",
+            "/organism",
+            format!("do not rely on this page: {worst}"),
+        ),
     };
     html! {
         div #strip .(tone.class()) data-live=(live) {

@@ -9,8 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use axum::extract::State;
+use axum::routing::get;
 use clap::Args;
-use redlatch_client::{ExitCode, Failure};
+use redlatch_client::{ExitCode, Failure, health};
 use redlatch_link::world;
 use redlatch_terminal::output::note;
 use redlatch_terminal::serving::{self, TlsFiles};
@@ -98,7 +100,11 @@ impl SharedPage {
 }
 
 pub(crate) fn routes(context: Arc<ConsoleContext>) -> Router {
-    pages::lists().merge(page::assets()).with_state(context)
+    let metrics = async |State(context): State<Arc<ConsoleContext>>| {
+        health::metrics(&context.live().problems())
+    };
+    let routes = pages::lists().route("/metrics", get(metrics));
+    routes.merge(page::assets()).with_state(context)
 }
 
 /// What an operator must know about a page that other computers can reach.

@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_gate::relay::relay;
 use redlatch_gate::survey::UnusedRefs;
 use redlatch_gate::{GateError, PendingWork};
@@ -39,9 +40,6 @@ use requests::Requests;
 const REQUESTS_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the refs are compared with the journal.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The fixed text for the journal. Git's own words could differ each time, and each new text is a leaf.
-const UNREACHED: &str = "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
 
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
 const MOVED: GaugeName = GaugeName::new("redlatch_relay_moved_refs_count");
@@ -272,7 +270,7 @@ impl RepositoryContext {
             .await;
         if !is_reached {
             seen.unknown = None;
-            gate.report_unknown(UNREACHED).await?;
+            gate.report_unknown(RELAY_UNREACHED).await?;
         }
         let survey = survey?;
         seen.moved.clone_from(&survey.moved);

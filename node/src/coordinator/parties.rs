@@ -25,6 +25,8 @@ use redlatch_types::{Canonical, Digest, Envelope, Refusal, VerifierId};
 const READ_DEADLINE: Duration = Duration::from_secs(2);
 /// Time limit for a verifier's answer, if its evaluators need no more than usual.
 const VOTER_DEADLINE: Duration = Duration::from_secs(40);
+/// How long an answer about health waits for the verifiers that are asked again.
+const RECHECK_DEADLINE: Duration = Duration::from_millis(500);
 /// The time that a verifier usually gives its evaluators.
 const EVALUATION_USUAL: Duration = Duration::from_secs(20);
 /// Time limit for the sentinel's verdict.
@@ -97,6 +99,8 @@ pub(crate) struct PartyClients {
     answered: Mutex<BTreeMap<Party, Monotonic>>,
     /// How much longer than usual each verifier has said that its evaluators may take.
     extra_times: Mutex<BTreeMap<VerifierId, Duration>>,
+    /// What each party has said last about itself, or since when all its probes fail.
+    reports: Mutex<BTreeMap<Party, Result<v1::PartyReport, Monotonic>>>,
 }
 
 /// The connections to one verifier.
@@ -170,6 +174,7 @@ impl PartyClients {
             sentinel_probe: connect()?,
             answered: Mutex::default(),
             extra_times: Mutex::default(),
+            reports: Mutex::default(),
         })
     }
 
@@ -243,7 +248,12 @@ impl PartyClients {
             return false;
         };
         let answers_probe = match party {
-            Party::Sentinel => pins::meet(link, None, READ_DEADLINE).await.is_ok(),
+            Party::Sentinel => {
+                let answer = pins::meet(link, None, READ_DEADLINE).await;
+                let note =
+                    |it: pins::PartyInfo| self.reports().insert(Party::Sentinel, Ok(it.report));
+                answer.map(note).is_ok()
+            }
             Party::Verifier(id) => {
                 let mut client =
                     VerifierClient::with_interceptor(link.channel(), link.interceptor());
@@ -255,16 +265,63 @@ impl PartyClients {
             }
         };
         let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        answers_probe
+        let is_reached = answers_probe
             || answered
                 .get(party)
-                .is_some_and(|at| at.elapsed() < READ_DEADLINE)
+                .is_some_and(|at| at.elapsed() < READ_DEADLINE);
+        let mut reports = self.reports();
+        if !is_reached && reports.get(party).is_none_or(Result::is_ok) {
+            reports.insert(party.clone(), Err(Monotonic::now()));
+        }
+        is_reached
+    }
+
+    fn reports(&self) -> MutexGuard<'_, BTreeMap<Party, Result<v1::PartyReport, Monotonic>>> {
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What the leader's probes have shown. A verifier is asked now if it was never asked or was not ready, so that an
+    /// organism is green as soon as it works.
+    pub(crate) async fn party_reports(&self) -> Vec<v1::PartyReport> {
+        let is_due = |id: &VerifierId| {
+            let reports = self.reports();
+            let known = reports.get(&Party::Verifier(id.clone()));
+            known.is_none_or(|it| it.as_ref().is_ok_and(|it| !it.unready.is_empty()))
+        };
+        let due = Vec::from_iter(self.voters().filter(is_due));
+        if !due.is_empty() {
+            let asking = join_all(due.iter().map(|it| self.fetch_status(it)));
+            // A verifier that is late keeps its earlier report.
+            let _ = world::timeout(RECHECK_DEADLINE, asking).await;
+        }
+        let sentinel = self.sentinel_probe.as_ref().map(|it| it.peer().short());
+        let reports = self.reports();
+        let listed = reports.iter().map(|(party, report)| {
+            let mut report = report.clone().unwrap_or_else(|since| v1::PartyReport {
+                unreached_ms: u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX),
+                ..v1::PartyReport::default()
+            });
+            report.party = match party {
+                Party::Sentinel => sentinel.clone().unwrap_or_default(),
+                Party::Verifier(id) => format!("{}/{id}", Role::Verifier),
+            };
+            report
+        });
+        listed.collect()
     }
 
     fn note_key_response(&self, verifier: &VerifierId, answer: &v1::KeyResponse) {
         if let Some(links) = self.verifiers().get_mut(verifier) {
             links.build_id = Some(answer.build_id.clone());
         }
+        let unready = (!answer.can_sign).then(|| "it cannot vote".to_owned());
+        let report = v1::PartyReport {
+            unready: unready.unwrap_or_default(),
+            judged: answer.judged.clone(),
+            ..v1::PartyReport::default()
+        };
+        self.reports()
+            .insert(Party::Verifier(verifier.clone()), Ok(report));
         let needed = Duration::from_millis(answer.evaluation_ms.min(EVALUATION_MS_MAX));
         let mut times = self
             .extra_times

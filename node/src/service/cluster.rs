@@ -63,8 +63,13 @@ pub(super) async fn cluster<E: Engine>(
             .raft
             .read(|state| view::has_target(&state.authority, &scope))
     };
+    let parties = match context.parties.get().filter(|_| context.raft.leads()) {
+        Some(parties) => parties.party_reports().await,
+        None => Vec::new(),
+    };
     v1::ClusterResponse {
         state_digest,
+        parties,
         scope_is_known: scope.map(has_target),
         ..describe_node(context)
     }

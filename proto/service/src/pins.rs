@@ -22,7 +22,7 @@ use redlatch_types::pins::{ReportedPins, any_build};
 use redlatch_types::{Digest, builds};
 use serde::Serialize;
 
-pub use meet::{ExpectedParty, PartyInfo, PartyService, meet, monitor_party};
+pub use meet::{ExpectedParty, PartyInfo, PartyService, Reporting, meet, monitor_party};
 
 /// Why the digests cannot be computed.
 #[derive(Debug, thiserror::Error)]

@@ -39,6 +39,7 @@ pub mod repositories;
 #[cfg(all(test, not(madsim)))]
 pub(crate) mod testing;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -67,6 +68,12 @@ pub trait Evaluator: Send + Sync + 'static {
     /// advice for persons.
     fn judges(&self, _class: ActionClass) -> bool {
         true
+    }
+
+    /// The only repositories whose landings this evaluator can judge. `None` if it can judge all. `added` has the URL
+    /// of each repository that persons have added.
+    fn repositories(&self, _added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
+        None
     }
 
     /// The time that this evaluator gets, if it differs from that of the others.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_link::world::{self, Monotonic};
-use redlatch_types::records::{ActionClass, FindingV1, FindingsV1};
+use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, Text};
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
 
@@ -89,6 +89,15 @@ impl Panel {
             made.findings.push(no_evaluator(class));
         }
         made
+    }
+
+    /// The only repositories whose landings this panel can approve. `None` if it can approve those of all.
+    pub(crate) fn repositories(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
+        match self.evaluators_of(ActionClass::Land) {
+            [] => Some(Vec::new()),
+            // All evaluators that fetch candidates have the same sources.
+            evaluators => evaluators.iter().find_map(|it| it.repositories(added)),
+        }
     }
 
     /// Whether an evaluator can judge this class of actions, so that persons can get advice on it.
@@ -275,7 +284,9 @@ mod tests {
     async fn rejects_if_no_evaluator_is_configured_for_the_class() {
         let approving = Panel::new(scripted(&["approves"]), Duration::from_millis(50));
         let none = Panel::new(vec![], Duration::from_millis(50));
+        assert_eq!(approving.repositories(&BTreeMap::new()), None);
         for panel in [approving.with_class(ActionClass::Land, vec![]), none] {
+            assert_eq!(panel.repositories(&BTreeMap::new()), Some(vec![]));
             let found = judged_by(panel).await;
             assert_eq!(found.verdict(), VoteVerdict::Reject);
             let sentence = found.findings[0].sentences[0].to_string();

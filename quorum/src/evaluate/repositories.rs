@@ -109,6 +109,22 @@ impl Repositories {
         }
     }
 
+    /// The repositories that have a source. `None` if settings without a name give one source to all.
+    fn with_source(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
+        let first = Some(self.first.git.repository.as_str()).filter(|it| !it.is_empty())?;
+        let configured = self.exceptions.iter();
+        let configured = configured.filter(|(_, it)| !it.source.is_empty());
+        let allowed = added.iter().filter(|(_, url)| self.allows(url.as_str()));
+        let others = configured
+            .map(|(name, _)| name.as_str())
+            .chain(allowed.map(|(name, _)| name.as_str()));
+        Some(others.chain([first]).map(str::to_owned).collect())
+    }
+
+    fn allows(&self, url: &str) -> bool {
+        self.defaults.hosts.iter().any(|it| it.allows(url))
+    }
+
     /// A repository other than the first one. `url` is where persons have said that it is.
     fn open(&self, name: &Name, url: Option<&Text>) -> Result<Repository, String> {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
@@ -121,7 +137,7 @@ impl Repositories {
             .cloned()
             .unwrap_or_default();
         let url = url.map_or("", Text::as_str);
-        if exceptions.source.is_empty() && !self.defaults.hosts.iter().any(|it| it.allows(url)) {
+        if exceptions.source.is_empty() && !self.allows(url) {
             let why = match url {
                 "" => String::new(),
                 url => format!(": `evaluate.git.hosts` does not allow {url}"),
@@ -203,6 +219,10 @@ impl Evaluator for PerRepository {
         self.first.judges(class)
     }
 
+    fn repositories(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
+        self.repositories.with_source(added)
+    }
+
     fn deadline(&self) -> Option<Duration> {
         self.first.deadline()
     }
@@ -229,6 +249,7 @@ mod tests {
             ..HostConfig::default()
         };
         let defaults = GitConfig {
+            repository: "demo".to_owned(),
             hosts: vec![host],
             ..GitConfig::default()
         };
@@ -259,5 +280,8 @@ mod tests {
             (3, defaults.commits_max)
         );
         assert_eq!(shop.source, "/srv/git/shop.git");
+        let added = [("web", "/etc/web.git"), ("shop", "/srv/git/shop.git")];
+        let added = added.map(|(name, url)| (name.parse().unwrap(), Text::lossy(url)));
+        assert_eq!(all.with_source(&added.into()).unwrap(), ["shop", "demo"]);
     }
 }

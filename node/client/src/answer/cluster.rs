@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Decimal;
@@ -49,11 +50,11 @@ pub struct Process {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// Nothing is stopped, a majority with a leader answers, and no needed party is known to be down.
+    /// Nothing is stopped, every repository can land, and a RED gets through.
     Green,
-    /// Something is latched, frozen or held.
+    /// A RED is open, or something is latched, frozen or held.
     Stopped,
-    /// No majority answers, there is no leader, or a needed party is known to be down.
+    /// Nothing can land in some repository, or a RED would not get through.
     #[default]
     Unavailable,
 }
@@ -69,6 +70,41 @@ impl State {
     }
 }
 
+/// What a problem means for the organism, the worst first.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum Effect {
+    Stopped,
+    Unavailable,
+    Degraded,
+}
+
+impl Effect {
+    /// The word in the text output.
+    pub fn word(self) -> &'static str {
+        match self {
+            Effect::Stopped => "stopped",
+            Effect::Unavailable => "unavailable",
+            Effect::Degraded => "degraded",
+        }
+    }
+}
+
+/// A reason why the organism is not green, or needs attention.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Problem {
+    pub effect: Effect,
+    /// `role/name`. Empty unless one party is the cause.
+    pub party: String,
+    /// Empty if it concerns all repositories.
+    pub repository: String,
+    pub text: String,
+    /// What to do.
+    pub next: String,
+}
+
 /// `status`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Status {
@@ -76,6 +112,9 @@ pub struct Status {
     pub organism_name: String,
     pub development: bool,
     pub state: State,
+    /// The reasons for `state`, and what else needs attention. The worst comes first.
+    #[serde(default)]
+    pub problems: Vec<Problem>,
     /// The history of the journal. 0 until a recovery begins another one.
     pub history: Decimal,
     /// The act of the root that began the history. `None` in the first one.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Decimal;
+use super::{Decimal, Problem};
 
 /// What is known about the organism, and how well.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -16,6 +16,9 @@ pub struct Manifest {
     pub facts: Vec<Fact>,
     /// The agents that have an MCP or REST server running.
     pub present: Vec<Present>,
+    /// Why the organism is not green, and what else needs attention.
+    #[serde(default)]
+    pub problems: Vec<Problem>,
     /// SHA-256 of this object as one line of JSON, with this member empty.
     pub manifest_sha256: String,
 }

@@ -57,8 +57,8 @@ pub use chaos::{
 };
 pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
-    AskedVerifier, Certificate, CreatedOrganism, Drift, FoundingAnswer, NewNode, Node,
-    PendingRollback, Pinned, Pins, Process, RejoinedNode, Running, Serving, State, Status,
+    AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, NewNode, Node,
+    PendingRollback, Pinned, Pins, Problem, Process, RejoinedNode, Running, Serving, State, Status,
     UnlistedBuild,
 };
 pub use event::{EventView, Leaf};

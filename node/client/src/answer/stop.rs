@@ -39,6 +39,24 @@ pub enum View<T> {
     Seen(T),
 }
 
+impl<T> View<T> {
+    /// The answer, if there is one.
+    pub fn seen(&self) -> Option<&T> {
+        match self {
+            View::Seen(answer) => Some(answer),
+            View::Silent { .. } => None,
+        }
+    }
+
+    /// Why there is no answer.
+    pub fn error(&self) -> Option<&str> {
+        match self {
+            View::Seen(_) => None,
+            View::Silent { error } => Some(error),
+        }
+    }
+}
+
 /// The sentinel's outbox.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Outbox {

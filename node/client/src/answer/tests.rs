@@ -141,6 +141,12 @@ impl Sample for String {
     }
 }
 
+impl Sample for Effect {
+    fn sample(samples: &mut Samples) -> Self {
+        [Effect::Stopped, Effect::Unavailable, Effect::Degraded][samples.random_below(3)]
+    }
+}
+
 impl Sample for IntentDigest {
     fn sample(samples: &mut Samples) -> Self {
         IntentDigest(Digest::of(&samples.random.next_u64().to_be_bytes()))
@@ -245,14 +251,14 @@ structures! {
     }
     ChaosReport {
         verdict, promises, organism, date, build, seed, nodes, duration_ms, gaps, faults, not_injected, reds, leaders,
-        landings, approvals, missions, backups
+        landings, approvals, missions, backups, calls, promotions
     }
     ChaosPromise { name, statement, state, checked, findings }
     ChaosGap { before, red_won, landing_won, hits }
     ChaosFault {
         kind, description, expected, begun_at_ms, ended_at_ms, hold_ms, latch_ms, next_landing_ms, elections
     }
-    ChaosRed { at_ms, scope, aimed_before, latched_before, hold_ms, latch_ms }
+    ChaosRed { at_ms, scope, against, aimed_before, latched_before, hold_ms, latch_ms }
     ChaosLeader { at_ms, node, term }
     ChaosLanding { at_ms, took_ms, branch, failure }
     ComparedRows { rows }
@@ -321,7 +327,7 @@ structures! {
     }
     GrowthReport { clients, points }
     Process { name, role, pid, log, listen }
-    Manifest { schema, organism_id, generated_at, facts, present, manifest_sha256 }
+    Manifest { schema, organism_id, generated_at, facts, present, problems, manifest_sha256 }
     Fact { name, freshness, value, source, revision, digest, age_ms }
     Present { subject, instance, ingress, activity, age_ms, time_to_live_ms }
     Attached { host, changed }
@@ -347,8 +353,9 @@ structures! {
         organism, organism_name, development, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
         rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, hints, unchecked_repositories,
-        drifts, unsettled, unlisted_builds
+        drifts, unsettled, unlisted_builds, problems
     }
+    Problem { effect, party, repository, text, next }
     UnlistedBuild { role, name, build_id, is_certain }
     Blocks { blocks }
     ListedBlock { repository, name, branch, paths, boundary_version, contract_version, resolution_hash, checks, summary, risk }
@@ -375,7 +382,7 @@ structures! {
     Claimed { intent, history, marker, effect_key, resource, old, new }
     Reported { transaction, outcome }
     Level { feature_level }
-    LiveIntents { intents }
+    LiveIntents { intents, is_cut }
     LiveIntent {
         intent, stage, decided_by, action, change, resource, proposer, risk, approvers, required, decliners, expires_at
     }

@@ -30,6 +30,14 @@ impl Client {
             ..self.clone()
         }
     }
+
+    /// A client with the same connections, which follows the changes of the roster and does not store them.
+    #[must_use]
+    pub fn without_storing(&self) -> Client {
+        let mut client = self.clone();
+        std::sync::Arc::make_mut(&mut client.config).state.clear();
+        client
+    }
 }
 
 impl Signer {

@@ -242,3 +242,24 @@ fn tells_once_of_a_drift_and_not_of_what_is_unknown() {
     );
     assert!(queue.take_due(now).is_none());
 }
+
+#[test]
+fn tells_once_of_an_outage_after_it_has_lasted() {
+    let (mut queue, since) = (Queue::default(), Monotonic::now());
+    let mut shown = crate::live::tests::running();
+    let outage = redlatch_client::answer::Problem::unavailable("the relay is silent", "Start it");
+    (shown.status.problems, shown.alarmed_since) = (vec![outage], Some(since));
+    let later = since.plus(ALARM_DELAY);
+    let mut told = |now| {
+        add_events(&mut queue, &shown, ORIGIN, now);
+        let message = queue.take_due(now)?;
+        serde_json::from_slice::<Value>(&message.body).ok()
+    };
+    assert_eq!(told(since), None);
+    let body = told(later).expect("a message");
+    assert_eq!(
+        [&body["type"], &body["data"]["text"]],
+        ["organism.unhealthy", "the relay is silent"]
+    );
+    assert_eq!(told(later), None);
+}

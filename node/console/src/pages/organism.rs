@@ -1,6 +1,7 @@
 //! The organism: every party with its health, the agents with their grants, the persons, and the manifest.
 
 use maud::{Markup, html};
+use redlatch_client::health::{self, Condition};
 use redlatch_client::in_force::InForce;
 use redlatch_types::records::{ActorKind, AutonomyGrantV1, ClientIdentityV1};
 
@@ -11,9 +12,16 @@ use crate::request::Query;
 
 pub(super) fn parts(context: &ConsoleContext) -> Markup {
     let view = context.live();
-    let parties = view.parties().into_iter().map(|it| {
+    let parties = health::parties(&view.status, view.rules.as_deref(), &view.observed);
+    let parties = parties.into_iter().map(|it| {
+        let tone = match it.condition {
+            Condition::Running => Tone::Good,
+            Condition::Idle => Tone::Plain,
+            Condition::Unknown => Tone::Doubt,
+            Condition::Impaired | Condition::Down => Tone::Bad,
+        };
         let health = if view.is_current() {
-            badge(it.tone, &it.state)
+            badge(tone, &it.state)
         } else {
             badge(Tone::Doubt, "unknown")
         };
@@ -31,7 +39,11 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
     });
     html! {
         div #live {
-            @for it in &view.status.drifts { p.warning { "Drift in " (plain(&it.repository)) ": " (quoted(&it.text)) } }
+            @for it in view.alarms() { p.alarm { (sentence(&it.text)) ". " (sentence(&it.next)) "." } }
+            @for it in &view.status.drifts {
+                @if it.is_known() { p.warning { "Drift in " (plain(&it.repository)) ": " (quoted(&it.text)) } }
+                @else { p.quiet { (plain(&it.repository)) ": " (quoted(&it.text)) } }
+            }
             @if let Some(rules) = &view.rules { h2 { "Agents" } (agents(&view, rules)) }
             h2 { "Services" }
             (table(["Party", "Role", "Health", "Note"], parties))

@@ -33,6 +33,7 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
         div #live {
             @match view.condition() {
                 Condition::Running | Condition::Degraded => p.empty { "Nothing is stopped." },
+                Condition::Unavailable if view.alarms().iter().all(|it| !it.repository.is_empty()) => p.empty { "Nothing is stopped." },
                 Condition::Unknown | Condition::Unavailable => p.warning { "The console cannot tell what is stopped now." },
                 Condition::Stopped => (progress(&view)),
             }
@@ -76,12 +77,15 @@ fn progress(view: &LiveView) -> Markup {
         .filter(|it| view.stops.is_empty() || is_pending(it));
     html! {
         @for line in lines { p.alarm { (sentence(line)) } }
-        @if let Some(View::Seen(outbox)) = &view.outbox {
+        @if view.observed.outbox.is_none() {
+            @for it in view.alarms().iter().filter(|it| it.is_open_red()) { p.alarm { (sentence(&it.text)) } }
+        }
+        @if let Some(View::Seen(outbox)) = &view.observed.outbox {
             @for red in outbox.open.iter().filter(|it| it.latch.is_none()) {
                 p.alarm { "The sentinel has a RED on " (sentence(&red.scope)) " that is not in the journal yet: " (quoted(&red.reason)) }
             }
         }
-        @if let Some(View::Seen(hold)) = &view.held {
+        @if let Some(View::Seen(hold)) = &view.observed.hold {
             @for scope in &hold.held { p.alarm { "The actuator blocks " (sentence(scope)) "." } }
         }
         @for line in open_rollbacks(view) { p.alarm { (line) } }
@@ -239,7 +243,7 @@ fn submit(view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> M
     let command = if class == ActionClass::ResetFrozen {
         "reset --cause TEXT"
     } else {
-        "grant restore --dataset FILE --rollback-plan FILE"
+        "grant restore"
     };
     html! {
         @for it in view.intents.iter().filter(|it| waits_for_people(it) && it.action == class.word()) {

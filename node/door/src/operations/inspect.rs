@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_client::answer::Manifest;
+use redlatch_client::answer::{Effect, Manifest, Problem};
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::receipt::LeafOf;
 use redlatch_client::red::OwnStop;
@@ -32,11 +32,20 @@ pub(crate) struct Nothing {}
 
 pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest>, Failure> {
     let client = door.client.with_deadline(STATUS_TIMEOUT);
-    let (manifest, stop, mission) = futures::join!(
+    let (manifest, stop, mission, signer) = futures::join!(
         client.manifest(),
         client.own_stop(),
-        super::mission::own(&client)
+        super::mission::own(&client),
+        client.signer()
     );
+    let manifest = manifest?;
+    let scopes = signer.map(|(it, _)| it.subject.scopes).unwrap_or_default();
+    let is_own = |it: &Problem| {
+        it.repository.is_empty() || scopes.iter().any(|own| own.as_str() == it.repository)
+    };
+    let mut problems = manifest.problems.iter();
+    let has_open_red = problems.clone().any(Problem::is_open_red);
+    let has_outage = problems.any(|it| it.effect == Effect::Unavailable && is_own(it));
     let (state, next) = match (stop, mission) {
         (Ok(Some(OwnStop::Covers(_))), _) => (State::Stopped, Next::stopped()),
         (Ok(Some(OwnStop::Pending)), _) => (State::Waiting, Next::pending()),
@@ -44,6 +53,15 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest
             State::Unavailable,
             Next::call(
                 "No majority of the nodes answers, so nothing can land. Ask again in a minute.",
+                "status",
+                json!({}),
+            ),
+        ),
+        (Ok(None), _) if has_open_red => (State::Waiting, Next::pending()),
+        (Ok(None), _) if has_outage => (
+            State::Unavailable,
+            Next::call(
+                "Your work cannot land now, and `problems` says why. Tell your user, and ask again in a minute.",
                 "status",
                 json!({}),
             ),
@@ -65,7 +83,7 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Manifest
             ),
         ),
     };
-    Ok(Reply::new(state, manifest?, next))
+    Ok(Reply::new(state, manifest, next))
 }
 
 #[derive(Deserialize, JsonSchema)]

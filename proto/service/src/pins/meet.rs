@@ -73,6 +73,30 @@ impl PartyService {
     pub fn server(self) -> server_type!(PartyServer<PartyService>) {
         PartyServer::new(self)
     }
+
+    /// The tonic service, whose answers also contain the latest `report`.
+    pub fn reporting(
+        self,
+        report: watch::Receiver<v1::PartyReport>,
+    ) -> server_type!(PartyServer<Reporting>) {
+        PartyServer::new(Reporting(self, report))
+    }
+}
+
+/// A [`PartyService`] with a report.
+#[derive(Clone, Debug)]
+pub struct Reporting(PartyService, watch::Receiver<v1::PartyReport>);
+
+#[tonic::async_trait]
+impl Party for Reporting {
+    async fn meet(
+        &self,
+        request: Request<v1::MeetRequest>,
+    ) -> Result<Response<v1::MeetResponse>, Status> {
+        let mut answer = self.0.meet(request).await?;
+        answer.get_mut().report = Some(self.1.borrow().clone());
+        Ok(answer)
+    }
 }
 
 /// Returns how the caller differs from the roster. Empty if it does not.
@@ -103,6 +127,7 @@ impl Party for PartyService {
             objection,
             certificate: Some(self.credentials.validity().into()),
             supported_level: LATEST_LEVEL,
+            report: None,
         }))
     }
 }
@@ -118,6 +143,8 @@ pub struct PartyInfo {
     pub certificate: Option<Validity>,
     /// The highest feature level of its build. 0 for builds below level 9.
     pub supported_level: u64,
+    /// What the sentinel says about its ability to work. Empty for the actuator, and for older builds.
+    pub report: v1::PartyReport,
 }
 
 /// Exchanges build and policy with another party.
@@ -144,6 +171,7 @@ pub async fn meet(
         objection: answer.objection,
         certificate: answer.certificate.map(Validity::from),
         supported_level: answer.supported_level,
+        report: answer.report.unwrap_or_default(),
     })
 }
 

@@ -1,0 +1,248 @@
+//! The one verdict on the organism's health: green means that every repository can land, and that a RED gets through.
+//!
+//! ```text
+//!   nodes' status ────────┐
+//!   rules in force ───────┼─▶ parties ─▶ problems, the worst first ─▶ stopped, unavailable or green
+//!   `Observed` services ──┘
+//! ```
+//!
+//! Pure: [`crate::observe`] gathers the facts. Nothing here is proven, and no decision reads it.
+
+mod landings;
+mod parties;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_proto::v1;
+use redlatch_service::diagnostics::{GaugeName, Registry};
+use redlatch_types::limits::GROUP_SIGNERS;
+use redlatch_types::records::{OutcomeKind, SentinelLine};
+
+use crate::answer::{Drift, Effect, Hold, Node, Outbox, Problem, State, Status, View};
+use crate::in_force::InForce;
+pub use landings::RELAY_UNREACHED;
+pub use parties::{Condition, Party, parties, span};
+
+const PROBLEMS: GaugeName = GaugeName::new("redlatch_health_problems_count");
+const START: &str = "Start it, or run redlatch doctor on its host";
+const EXAMINE: &str = "Run redlatch doctor on their hosts";
+
+/// What the caller has learned about the services. Parties are named `role/name`.
+#[derive(Clone, Debug, Default)]
+pub struct Observed {
+    /// The parties that must answer this caller, and have not.
+    pub down: BTreeSet<String>,
+    /// How many milliseconds ago each service has called a node.
+    pub last_calls: BTreeMap<String, u64>,
+    /// Whether every node that answers has listed its callers. Nodes of an earlier build do not.
+    pub knows_all_calls: bool,
+    /// What the sentinel and the verifiers have said to the caller, or to the leader.
+    pub reports: BTreeMap<String, v1::PartyReport>,
+    /// The sentinel's outbox. `None` if the caller may not ask.
+    pub outbox: Option<View<Outbox>>,
+    /// What the actuator blocks. `None` if the caller may not ask.
+    pub hold: Option<View<Hold>>,
+    /// The agents' connections, from each node that has answered.
+    pub present: Vec<Vec<v1::Present>>,
+}
+
+impl Status {
+    /// Sets `problems` and `state`. Without `rules` the organism is not green.
+    pub fn judge(&mut self, rules: Option<&InForce>, observed: &Observed) {
+        let mut problems = of_nodes(self);
+        problems.extend(of_stop_path(rules, observed));
+        let parties = parties(self, rules, observed);
+        let is_served = self.has_majority();
+        match rules {
+            Some(rules) if is_served => {
+                problems.extend(of_organism(self, rules, &parties));
+                problems.extend(landings::problems(self, rules, observed, &parties));
+            }
+            None if is_served => {
+                let text = "no node shows the rules in force";
+                problems.push(Problem::unavailable(text, "Ask again"));
+            }
+            _ => {}
+        }
+        let faulty = parties.iter().filter(|it| it.condition.is_faulty());
+        let unnamed = faulty.filter(|party| problems.iter().all(|it| it.party != party.id()));
+        let degraded = Vec::from_iter(unnamed.map(|it| {
+            let text = format!("{} {}: {}", it.role, it.name, it.state);
+            Problem::new(Effect::Degraded, text, "Run redlatch doctor on its host").of(it.id())
+        }));
+        problems.extend(degraded);
+        problems.extend(self.drifts.iter().filter(|it| it.is_known()).map(|it| {
+            let text = format!("drift in {}", it.repository);
+            Problem::new(Effect::Degraded, text, "See redlatch status").at(&it.repository)
+        }));
+        self.conclude(problems);
+    }
+
+    /// Like [`Status::judge`], but looks only at the journal and its nodes.
+    pub(crate) fn judge_nodes(&mut self) {
+        self.conclude(of_nodes(self));
+    }
+
+    fn conclude(&mut self, mut problems: Vec<Problem>) {
+        problems.sort_by_key(|it| it.effect);
+        self.state = match problems.first().map(|it| it.effect) {
+            Some(Effect::Stopped) => State::Stopped,
+            Some(Effect::Unavailable) => State::Unavailable,
+            Some(Effect::Degraded) | None => State::Green,
+        };
+        self.problems = problems;
+    }
+
+    /// The nodes that answer, without those that have missed a recovery.
+    pub fn answering(&self) -> impl Iterator<Item = &Node> + Clone {
+        let nodes = self.nodes.iter();
+        nodes.filter(|it| it.unreachable.is_none() && !it.earlier_history)
+    }
+
+    /// Whether a majority of the nodes answers, with a leader.
+    pub fn has_majority(&self) -> bool {
+        self.answering().count() > self.nodes.len() / 2
+            && self.answering().any(|it| it.role == "leader")
+    }
+}
+
+impl Drift {
+    /// Whether the gate has seen a difference. A relay on Gitea never sees the whole protection, which is no drift.
+    pub fn is_known(&self) -> bool {
+        self.kind != "unknown"
+    }
+}
+
+impl Problem {
+    fn new(effect: Effect, text: impl Into<String>, next: impl Into<String>) -> Problem {
+        Problem {
+            effect,
+            party: String::new(),
+            repository: String::new(),
+            text: text.into(),
+            next: next.into(),
+        }
+    }
+
+    /// A reason why nothing can land in any repository.
+    pub fn unavailable(text: impl Into<String>, next: impl Into<String>) -> Problem {
+        Problem::new(Effect::Unavailable, text, next)
+    }
+
+    fn of(self, party: String) -> Problem {
+        Problem { party, ..self }
+    }
+
+    fn at(self, repository: &str) -> Problem {
+        let repository = repository.to_owned();
+        Problem { repository, ..self }
+    }
+
+    /// Whether this is a RED whose stop is not complete. No node may know it yet.
+    pub fn is_open_red(&self) -> bool {
+        self.effect == Effect::Stopped && self.party.starts_with("sentinel/")
+    }
+}
+
+/// The number of problems with each effect, in the text format of Prometheus.
+pub fn metrics(problems: &[Problem]) -> String {
+    let registry = Registry::new();
+    for effect in [Effect::Stopped, Effect::Unavailable, Effect::Degraded] {
+        let help = "Problems that `redlatch status` names.";
+        let gauge = registry.gauge(PROBLEMS, help, &[("effect", effect.word())]);
+        gauge.set(problems.iter().filter(|it| it.effect == effect).count());
+    }
+    registry.render()
+}
+
+fn stop(text: impl Into<String>) -> Problem {
+    Problem::new(Effect::Stopped, text, "See redlatch red show")
+}
+
+fn of_nodes(status: &Status) -> Vec<Problem> {
+    // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
+    let done = OutcomeKind::Done.word();
+    let is_stopped = !status.stops.is_empty()
+        || status.answering().any(|it| it.held_reds.0 > 0)
+        || status.rollbacks.iter().any(|it| it.state != done);
+    let stopped = is_stopped.then(|| stop("the nodes have a stop"));
+    let text = "no majority of the nodes with a leader answers, so nothing lands";
+    let outage = (!status.has_majority()).then(|| Problem::unavailable(text, EXAMINE));
+    stopped.into_iter().chain(outage).collect()
+}
+
+/// A RED counts from its signature on, also if it has reached no node.
+fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
+    let roster = rules.map(|it| &it.roster);
+    let sentinel = roster.map_or("sentinel", |it| it.sentinel.name.as_str());
+    let actuator = roster.map_or("actuator", |it| it.actuator.name.as_str());
+    let hold = observed.hold.as_ref().and_then(View::seen);
+    let has_open_red = match observed.outbox.as_ref().and_then(View::seen) {
+        Some(outbox) => outbox.open.iter().any(|it| it.progress != "closed"),
+        None => {
+            observed.reports.values().any(|it| it.open_reds > 0)
+                || hold.is_some_and(|it| it.sentinel == SentinelLine::RedOutstanding.word())
+        }
+    };
+    let text = "the sentinel has signed a RED whose stop is not complete";
+    let open = has_open_red.then(|| stop(text).of(format!("sentinel/{sentinel}")));
+    let held = hold.filter(|it| !it.held.is_empty()).map(|it| {
+        let text = format!("the actuator blocks {}", it.held.join(", "));
+        stop(text).of(format!("actuator/{actuator}"))
+    });
+    open.into_iter().chain(held).collect()
+}
+
+/// What keeps every repository from landing.
+fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
+    let is_needed = |it: &&Party| matches!(it.role, "sentinel" | "actuator");
+    let down = parties.iter().filter(is_needed).filter(|it| it.is_down());
+    let mut problems = Vec::from_iter(down.map(|it| {
+        let text = format!("{} is {}, so nothing lands", it.id(), it.state);
+        Problem::unavailable(text, START).of(it.id())
+    }));
+    let is_down = |name: &str| parties::is_down(parties, "verifier", name);
+    if let Some(names) = landings::lacking_verifiers(rules, is_down) {
+        let text = format!(
+            "too few verifiers run: {GROUP_SIGNERS} in different failure domains are needed"
+        );
+        let next = format!("Start {names}, or run redlatch doctor on their hosts");
+        problems.push(Problem::unavailable(text, next));
+    }
+    // A party that is down causes these too.
+    if problems.is_empty() {
+        problems.extend(seen_by_nodes(status).map(|it| Problem::unavailable(it, EXAMINE)));
+    }
+    let is_full = |it: &&Node| it.role == "leader" && it.disk.starts_with("disk full");
+    problems.extend(status.answering().filter(is_full).map(|it| {
+        let text = format!(
+            "the disk of the leader {} is full, so nothing lands",
+            it.name
+        );
+        Problem::unavailable(text, "Give it space").of(format!("node/{}", it.name))
+    }));
+    let end = rules.constitution.expires_at_optional;
+    if end.is_some_and(|end| status.state_time() >= end) {
+        let text = "the constitution has expired, so nothing lands";
+        problems.push(Problem::unavailable(text, "Let persons amend it"));
+    }
+    problems
+}
+
+/// An outage that the nodes notice by its consequences.
+fn seen_by_nodes(status: &Status) -> Option<&'static str> {
+    let signing = status.answering().filter(|it| it.degraded.is_empty());
+    if signing.count() <= status.nodes.len() / 2 {
+        return Some("too few nodes sign the journal, so nothing lands");
+    }
+    if status.answering().all(|it| it.witnesses_missing) {
+        return Some("too few verifiers witness the journal, so nothing lands");
+    }
+    // The age of the test comes from a node's clock.
+    let is_known = status.stop_path_age_ms.is_none() || status.answering().all(|it| it.clock_fit);
+    (is_known && !status.stop_path_proven)
+        .then_some("sentinel and actuator have not tested the stop path lately, so nothing lands")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,128 @@
+//! Whether each repository has what a landing needs: a gate, a runner for each check, and verifiers that judge it.
+
+use std::collections::BTreeSet;
+
+use redlatch_types::Name;
+use redlatch_types::limits::GROUP_SIGNERS;
+use redlatch_types::records::{ActorKind, ClientIdentityV1, Mode};
+
+use super::parties::{Party, is_down};
+use super::{Observed, START};
+use crate::answer::{Effect, Problem, Status};
+use crate::in_force::InForce;
+
+/// What a relay reports while it cannot reach its forge. The text is fixed, because each new one is a leaf.
+pub const RELAY_UNREACHED: &str = "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
+
+/// The problems of every repository that has a gate or a check. A repository without both is retired.
+pub(super) fn problems(
+    status: &Status,
+    rules: &InForce,
+    observed: &Observed,
+    parties: &[Party],
+) -> Vec<Problem> {
+    let checks = &rules.constitution.checks;
+    let mut repositories = BTreeSet::from_iter(rules.gated_repositories());
+    repositories.extend(checks.iter().map(|it| &it.repository));
+    let mut problems = Vec::new();
+    for repository in repositories {
+        let serving = |kind| {
+            rules.subjects.iter().filter(move |it| {
+                it.actor_kind == kind
+                    && it.revoked_at_optional.is_none()
+                    && it.scopes.contains(repository)
+            })
+        };
+        let gates = Vec::from_iter(serving(ActorKind::Gate));
+        let mut own = Vec::from_iter(missing("gate", "", &gates, parties));
+        let mut drifts = status.drifts.iter();
+        if drifts.any(|it| it.repository == repository.as_str() && it.text == RELAY_UNREACHED) {
+            let next = "Check the forge, the URL and the relay's token";
+            own.push(Problem::unavailable("the relay cannot read it", next));
+        }
+        for check in checks.iter().filter(|it| it.repository == *repository) {
+            let listed = |it: &&ClientIdentityV1| check.runners.contains(&it.subject_id);
+            let runners = Vec::from_iter(serving(ActorKind::Runner).filter(listed));
+            let task = format!(" for the check {}", check.name);
+            own.extend(missing("runner", &task, &runners, parties));
+        }
+        own.extend(unjudged(status, rules, observed, parties, repository));
+        problems.extend(own.into_iter().map(|mut it| {
+            it.text = match it.effect {
+                Effect::Degraded => format!("only persons can decide in {repository}: {}", it.text),
+                _ => format!("nothing lands in {repository}: {}", it.text),
+            };
+            it.at(repository.as_str())
+        }));
+    }
+    problems
+}
+
+/// The problem, if none of these subjects can do a task.
+fn missing(
+    role: &str,
+    task: &str,
+    subjects: &[&ClientIdentityV1],
+    parties: &[Party],
+) -> Option<Problem> {
+    let names = Vec::from_iter(subjects.iter().map(|it| it.subject_id.as_str()));
+    let Some(first) = names.first() else {
+        let text = format!("no {role} is enrolled{task}");
+        return Some(Problem::unavailable(text, "See redlatch admit --help"));
+    };
+    names.iter().all(|it| is_down(parties, role, it)).then(|| {
+        let text = format!("the {role} {}{task} is silent", names.join(" and "));
+        Problem::unavailable(text, START).of(format!("{role}/{first}"))
+    })
+}
+
+/// The problem, if the verifiers that run cannot decide a landing. It blocks nothing while persons decide all landings.
+fn unjudged(
+    status: &Status,
+    rules: &InForce,
+    observed: &Observed,
+    parties: &[Party],
+    repository: &Name,
+) -> Option<Problem> {
+    let is_missing = |name: &str| is_down(parties, "verifier", name);
+    // That outage is a problem of the whole organism.
+    if lacking_verifiers(rules, is_missing).is_some() {
+        return None;
+    }
+    let report = |name: &str| observed.reports.get(&format!("verifier/{name}"));
+    let cannot_vote =
+        |name: &str| is_missing(name) || report(name).is_some_and(|it| !it.unready.is_empty());
+    let cannot_judge = |name: &str| {
+        let judged = report(name).and_then(|it| it.judged.as_ref());
+        cannot_vote(name)
+            || judged.is_some_and(|it| it.repositories.iter().all(|it| it != repository.as_str()))
+    };
+    let (text, next) = if status.quorum_key_epoch.0 == 0 {
+        let text = "the verifiers have no quorum key".to_owned();
+        (text, "See redlatch key status")
+    } else if let Some(names) = lacking_verifiers(rules, cannot_vote) {
+        let text = format!("too few verifiers can vote without {names}");
+        (text, super::EXAMINE)
+    } else {
+        let names = lacking_verifiers(rules, cannot_judge)?;
+        let text = format!("too few verifiers judge it without {names}");
+        (
+            text,
+            "Give them evaluators and a source for it, under [evaluate] in verifier.toml",
+        )
+    };
+    let effect = match rules.epoch.active_mode {
+        Mode::HumanGated => Effect::Degraded,
+        Mode::PolicyAutonomous | Mode::FullAutonomy => Effect::Unavailable,
+    };
+    Some(Problem::new(effect, text, next))
+}
+
+/// The names of the verifiers that are out, if the others are in too few failure domains to decide or witness.
+pub(super) fn lacking_verifiers(rules: &InForce, is_out: impl Fn(&str) -> bool) -> Option<String> {
+    let verifiers = rules.roster.verifiers.iter();
+    let (out, able): (Vec<_>, Vec<_>) = verifiers.partition(|it| is_out(it.verifier_id.as_str()));
+    let domains = BTreeSet::from_iter(able.iter().map(|it| &it.failure_domain));
+    let names = Vec::from_iter(out.iter().map(|it| it.verifier_id.as_str()));
+    (domains.len() < GROUP_SIGNERS).then(|| names.join(", "))
+}

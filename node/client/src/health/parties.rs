@@ -1,0 +1,211 @@
+//! How each party is. Persons and agents may ask only the nodes, so a service counts as running while it calls them.
+
+use redlatch_types::records::{ActorKind, ClientIdentityV1, SentinelLine};
+
+use super::Observed;
+use crate::answer::{Node, Status, View};
+use crate::in_force::InForce;
+
+/// A service that runs calls a node, and answers the leader, more often than this.
+const SILENCE_MS_MAX: u64 = 20_000;
+
+/// A process of the organism.
+#[derive(Clone, Debug)]
+pub struct Party {
+    /// Such as `node` or `gate`.
+    pub role: &'static str,
+    /// Its name in the roster, or as a subject.
+    pub name: String,
+    /// Whether it does its work.
+    pub condition: Condition,
+    /// The condition in a few words.
+    pub state: String,
+    /// The reason for a fault, or else a detail.
+    pub note: String,
+}
+
+/// Whether a party does its work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Condition {
+    /// No fault is known.
+    Running,
+    /// It calls only when it is used.
+    Idle,
+    /// A node has not listed its callers.
+    Unknown,
+    /// It runs, and needs attention.
+    Impaired,
+    /// It does not do its work.
+    Down,
+}
+
+impl Condition {
+    /// Whether the party needs attention.
+    pub fn is_faulty(self) -> bool {
+        matches!(self, Condition::Impaired | Condition::Down)
+    }
+}
+
+impl Party {
+    /// `role/name`.
+    pub(super) fn id(&self) -> String {
+        format!("{}/{}", self.role, self.name)
+    }
+
+    pub(super) fn is_down(&self) -> bool {
+        self.condition == Condition::Down
+    }
+
+    /// Records a fault, unless the party already is down.
+    fn fault(&mut self, condition: Condition, state: &str, note: &str) {
+        if !self.is_down() {
+            (self.condition, self.state, self.note) = (condition, state.into(), note.into());
+        }
+    }
+}
+
+pub(super) fn is_down(parties: &[Party], role: &str, name: &str) -> bool {
+    let mut down = parties.iter().filter(|it| it.is_down());
+    down.any(|it| it.role == role && it.name == name)
+}
+
+/// Nodes, verifiers, sentinel, actuator, gates and runners.
+pub fn parties(status: &Status, rules: Option<&InForce>, observed: &Observed) -> Vec<Party> {
+    let mut parties = Vec::from_iter(status.nodes.iter().map(node));
+    if let Some(rules) = rules {
+        parties.extend(rules.roster.verifiers.iter().map(|it| {
+            let note = format!("failure domain {}", it.failure_domain);
+            service(observed, "verifier", it.verifier_id.as_str(), true, note)
+        }));
+        parties.extend(stop_path(status, rules, observed));
+        let enrolled = rules.subjects.iter();
+        let enrolled = enrolled.filter(|it| it.revoked_at_optional.is_none());
+        parties.extend(enrolled.filter_map(|it| subject(it, rules, observed)));
+    }
+    for party in &mut parties {
+        let report = observed.reports.get(&party.id());
+        if let Some(report) = report.filter(|it| !it.unready.is_empty()) {
+            // A verifier that cannot vote still witnesses the journal.
+            match party.role {
+                "verifier" => party.fault(Condition::Impaired, "not ready", &report.unready),
+                _ => {
+                    let state = format!("not ready ({})", report.unready);
+                    party.fault(Condition::Down, &state, "");
+                }
+            }
+        }
+        let mut builds = status.unlisted_builds.iter().filter(|it| it.is_certain);
+        if let Some(it) = builds.find(|it| it.role == party.role && it.name == party.name) {
+            let note = format!("the roster does not list its build {}", it.build_id);
+            party.fault(Condition::Impaired, "unlisted build", &note);
+        }
+    }
+    parties
+}
+
+/// The sentinel and the actuator.
+fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2] {
+    let age = status.stop_path_age_ms;
+    let tested = age.map(|it| format!("stop path tested {} ago", span(it.0)));
+    let pinned = |role, name: &str, error: Option<&str>| {
+        let note = tested.clone().unwrap_or_default();
+        let mut party = service(observed, role, name, true, note);
+        if let Some(error) = error {
+            party.fault(Condition::Down, "down", error);
+        }
+        party
+    };
+    let (roster, outbox, hold) = (&rules.roster, &observed.outbox, &observed.hold);
+    let error = outbox.as_ref().and_then(View::error);
+    let mut sentinel = pinned("sentinel", roster.sentinel.name.as_str(), error);
+    let line = hold.as_ref().and_then(View::seen).map(|it| &*it.sentinel);
+    let cut = [SentinelLine::Silent.word(), SentinelLine::Behind.word()];
+    if let Some(line) = line.filter(|it| cut.contains(it)) {
+        sentinel.fault(Condition::Down, &format!("{line} for the actuator"), "");
+    }
+    let error = hold.as_ref().and_then(View::error);
+    [
+        sentinel,
+        pinned("actuator", roster.actuator.name.as_str(), error),
+    ]
+}
+
+/// A gate or a runner. Hooks, and runners that the constitution does not name, call only when they are used.
+fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> Option<Party> {
+    let (id, scopes) = (&subject.subject_id, &subject.scopes);
+    let is_service = match subject.actor_kind {
+        ActorKind::Gate => scopes
+            .iter()
+            .any(|it| rules.relayed.contains(it.as_str()) || rules.effector_address(it).is_some()),
+        ActorKind::Runner => {
+            let of_checks = rules.constitution.checks.iter().map(|it| &it.runners);
+            let mut lists = of_checks.chain(rules.evidence_rule().map(|it| &it.runners));
+            lists.any(|it| it.contains(id))
+        }
+        _ => return None,
+    };
+    let scopes = Vec::from_iter(scopes.iter().map(|it| it.as_str())).join(", ");
+    let (role, note) = (subject.actor_kind.word(), format!("for {scopes}"));
+    Some(service(observed, role, id.as_str(), is_service, note))
+}
+
+fn service(
+    observed: &Observed,
+    role: &'static str,
+    name: &str,
+    must_call: bool,
+    note: String,
+) -> Party {
+    let id = format!("{role}/{name}");
+    let (if_silent, word) = match must_call {
+        true => (Condition::Down, "silent"),
+        false => (Condition::Idle, "idle"),
+    };
+    let unreached_ms = observed.reports.get(&id).map_or(0, |it| it.unreached_ms);
+    let (condition, state) = match observed.last_calls.get(&id) {
+        _ if observed.down.contains(&id) => (Condition::Down, "down".to_owned()),
+        _ if unreached_ms > SILENCE_MS_MAX => (Condition::Down, "silent for the leader".to_owned()),
+        Some(age) if *age <= SILENCE_MS_MAX => (Condition::Running, "running".to_owned()),
+        _ if !observed.knows_all_calls => (Condition::Unknown, "unknown".to_owned()),
+        Some(age) => (if_silent, format!("{word} for {}", span(*age))),
+        None => (if_silent, word.to_owned()),
+    };
+    Party {
+        role,
+        name: name.to_owned(),
+        condition,
+        state,
+        note,
+    }
+}
+
+fn node(node: &Node) -> Party {
+    use Condition::{Down, Impaired, Running};
+    let leaves = format!("{} leaves", node.tree_size);
+    let (condition, state, note) = match &node.unreachable {
+        Some(why) => (Down, "no answer", why),
+        None if node.earlier_history => (Down, "missed a recovery", &leaves),
+        None if !node.degraded.is_empty() => (Down, "signs nothing", &node.degraded),
+        None if !node.disk.is_empty() => (Impaired, "disk fault", &node.disk),
+        None if !node.clock_fit => (Impaired, "wrong clock", &leaves),
+        None if node.witnesses_missing => (Impaired, "too few witnesses", &leaves),
+        None => (Running, node.role.as_str(), &leaves),
+    };
+    Party {
+        role: "node",
+        name: node.name.clone(),
+        condition,
+        state: state.to_owned(),
+        note: note.clone(),
+    }
+}
+
+/// A span of time, rounded for people.
+pub fn span(ms: u64) -> String {
+    match ms / 60_000 {
+        0 => "under 1 min".to_owned(),
+        minutes @ 1..120 => format!("{minutes} min"),
+        minutes @ 120..2_880 => format!("{} h", minutes / 60),
+        minutes => format!("{} days", minutes / 1_440),
+    }
+}

@@ -1,0 +1,270 @@
+use std::collections::BTreeMap;
+
+use redlatch_kit::id;
+use redlatch_types::Digest;
+use redlatch_types::records::{CheckV1, Mode, Text};
+
+use super::*;
+use crate::answer::OutboxEntry;
+
+/// The facts about an organism.
+struct Facts {
+    status: Status,
+    rules: InForce,
+    observed: Observed,
+}
+
+impl Facts {
+    /// Everything runs. The repository `demo` has a relay and a check. The caller may ask only the nodes.
+    fn healthy() -> Facts {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
+        rules.relayed.insert("demo".to_owned());
+        rules.constitution.checks.push(CheckV1 {
+            repository: id("demo"),
+            name: id("test"),
+            ref_prefixes: vec![Text::lossy("refs/heads/")],
+            command: Text::lossy("true"),
+            time_limit_seconds: 1,
+            runners: vec![id("runner")],
+            defining_paths: Vec::new(),
+        });
+        let node = |role: &str| Node {
+            name: role.to_owned(),
+            role: role.to_owned(),
+            clock_fit: true,
+            ..Node::default()
+        };
+        let status = Status {
+            nodes: ["leader", "follower", "follower"].map(node).into(),
+            quorum_key_epoch: 1.into(),
+            stop_path_proven: true,
+            ..Status::default()
+        };
+        let all = parties(&status, Some(&rules), &Observed::default());
+        let observed = Observed {
+            last_calls: all.iter().map(|it| (it.id(), 0)).collect(),
+            knows_all_calls: true,
+            ..Observed::default()
+        };
+        Facts {
+            status,
+            rules,
+            observed,
+        }
+    }
+
+    fn silence(&mut self, party: &str) {
+        self.observed.last_calls.insert(party.to_owned(), 180_000);
+    }
+
+    fn report(&mut self, party: &str) -> &mut v1::PartyReport {
+        self.observed.reports.entry(party.to_owned()).or_default()
+    }
+
+    fn judge_nothing(&mut self, verifiers: &[&str]) {
+        for it in verifiers {
+            self.report(&format!("verifier/{it}")).judged = Some(v1::Judged::default());
+        }
+    }
+
+    fn drift(&mut self, kind: &str, text: &str) {
+        self.status.drifts.push(Drift {
+            repository: "demo".to_owned(),
+            kind: kind.to_owned(),
+            text: text.to_owned(),
+        });
+    }
+
+    fn hold(&mut self, held: &[&str], sentinel: &str) {
+        self.observed.hold = Some(View::Seen(Hold {
+            held: held.iter().map(ToString::to_string).collect(),
+            sentinel: sentinel.to_owned(),
+            seen_outbox_epoch: 0.into(),
+        }));
+    }
+
+    fn revoke(&mut self, name: &str) {
+        let mut subjects = self.rules.subjects.iter_mut();
+        let subject = subjects.find(|it| it.subject_id.as_str() == name);
+        subject.unwrap().revoked_at_optional = Some(1);
+    }
+}
+
+/// Checks the state after a change, and that the worst problem contains `words`. Empty words mean no problem.
+#[track_caller]
+fn expect(state: State, words: &str, change: impl FnOnce(&mut Facts)) {
+    let mut facts = Facts::healthy();
+    change(&mut facts);
+    facts.status.judge(Some(&facts.rules), &facts.observed);
+    let problems = &facts.status.problems;
+    assert_eq!(facts.status.state, state, "{problems:#?}");
+    assert_eq!(problems.is_empty(), words.is_empty(), "{problems:#?}");
+    let worst = problems.first().map_or("", |it| &it.text);
+    assert!(worst.contains(words), "{problems:#?}");
+}
+
+#[track_caller]
+fn unavailable(words: &str, change: impl FnOnce(&mut Facts)) {
+    expect(State::Unavailable, words, change);
+}
+
+#[test]
+fn an_open_red_is_a_stop_before_any_node_knows_it() {
+    let stopped = |change: fn(&mut Facts)| expect(State::Stopped, "has signed a RED", change);
+    stopped(|it| it.report("sentinel/sentinel").open_reds = 1);
+    stopped(|it| it.hold(&[], "red_outstanding"));
+    stopped(|it| {
+        let red = OutboxEntry {
+            outbox_epoch: None,
+            scope: "everything".to_owned(),
+            reason: String::new(),
+            progress: "chained".to_owned(),
+            latch: None,
+        };
+        it.observed.outbox = Some(View::Seen(Outbox {
+            head: 1.into(),
+            health: String::new(),
+            open: vec![red],
+            raised_for: Vec::new(),
+        }));
+        it.status.nodes.clear();
+    });
+    expect(State::Stopped, "blocks everything", |it| {
+        it.hold(&["everything"], "beating");
+    });
+}
+
+#[test]
+fn a_sentinel_or_actuator_that_anyone_misses_is_an_outage() {
+    let sentinel = "sentinel/sentinel";
+    unavailable("sentinel is silent for 3 min", |it| it.silence(sentinel));
+    unavailable("silent for the actuator", |it| it.hold(&[], "silent"));
+    unavailable("silent for the leader", |it| {
+        it.report(sentinel).unreached_ms = 21_000;
+    });
+    unavailable("not ready (why)", |it| {
+        it.report(sentinel).unready = "why".into()
+    });
+    unavailable("actuator/actuator is down", |it| {
+        it.observed.down.insert("actuator/actuator".to_owned());
+    });
+    expect(State::Green, "", |it| {
+        it.report(sentinel).unreached_ms = 2_000
+    });
+}
+
+#[test]
+fn a_repository_needs_its_gate_and_a_runner_for_each_check() {
+    let relay = "nothing lands in demo: the gate gate is silent";
+    unavailable(relay, |it| it.silence("gate/gate"));
+    unavailable("no gate is enrolled", |it| it.revoke("gate"));
+    unavailable("cannot read it", |it| it.drift("unknown", RELAY_UNREACHED));
+    let runner = "the runner runner for the check test is silent";
+    unavailable(runner, |it| it.silence("runner/runner"));
+    unavailable("no runner is enrolled", |it| it.revoke("runner"));
+    // Hooks and other runners call only when they are used.
+    expect(State::Green, "", |it| {
+        it.rules.relayed.clear();
+        it.rules.constitution.checks.clear();
+        it.silence("gate/gate");
+        it.silence("runner/runner");
+    });
+}
+
+#[test]
+fn verifiers_of_three_domains_must_run_vote_and_judge() {
+    expect(State::Green, "verifier vb: silent", |it| {
+        it.silence("verifier/vb")
+    });
+    expect(State::Green, "", |it| it.judge_nothing(&["va"]));
+    unavailable("too few verifiers run", |it| {
+        let verifiers = &mut it.rules.roster.verifiers;
+        verifiers[0].failure_domain = verifiers[1].failure_domain.clone();
+        it.silence("verifier/vc");
+    });
+    unavailable("can vote without va, vb", |it| {
+        it.silence("verifier/va");
+        it.report("verifier/vb").unready = "it cannot vote".to_owned();
+    });
+    unavailable("no quorum key", |it| it.status.quorum_key_epoch.0 = 0);
+    unavailable("judge it without va, vd", |it| {
+        it.judge_nothing(&["va", "vd"])
+    });
+    expect(State::Green, "only persons can decide in demo", |it| {
+        it.rules.epoch.active_mode = Mode::HumanGated;
+        it.judge_nothing(&["va", "vd"]);
+    });
+}
+
+#[test]
+fn believes_the_nodes_about_what_keeps_landings_back() {
+    unavailable("no majority", |it| it.status.nodes[0].role.clear());
+    unavailable("is full", |it| it.status.nodes[0].disk = "disk full".into());
+    unavailable("stop path", |it| it.status.stop_path_proven = false);
+    unavailable("constitution has expired", |it| {
+        it.rules.constitution.expires_at_optional = Some(0);
+    });
+    let all =
+        |facts: &mut Facts, change: fn(&mut Node)| facts.status.nodes.iter_mut().for_each(change);
+    unavailable("witness", |it| {
+        all(it, |node| node.witnesses_missing = true)
+    });
+    unavailable("sign", |it| all(it, |node| node.degraded = "fork".into()));
+    expect(State::Green, "too few witnesses", |it| {
+        it.status.nodes[0].witnesses_missing = true;
+    });
+    expect(State::Green, "wrong clock", |it| {
+        it.status.nodes[0].clock_fit = false;
+        (it.status.stop_path_age_ms, it.status.stop_path_proven) = (Some(400_000.into()), false);
+    });
+    let Facts {
+        mut status,
+        observed,
+        ..
+    } = Facts::healthy();
+    status.judge(None, &observed);
+    assert_eq!(status.state, State::Unavailable, "without the rules");
+}
+
+#[test]
+fn what_is_unknown_of_a_protection_or_to_an_earlier_build_is_no_problem() {
+    expect(State::Green, "", |it| {
+        it.drift("unknown", "may not read the rules")
+    });
+    expect(State::Green, "drift in demo", |it| it.drift("moved", ""));
+    expect(State::Green, "", |it| it.observed = Observed::default());
+}
+
+#[test]
+fn a_build_is_a_problem_only_if_it_is_certainly_unlisted() {
+    let mut world = redlatch_kit::World::new();
+    let authority = &mut world.state.authority;
+    let reported = BTreeMap::from([(id("vb"), "<no digest>".to_owned())]);
+    for (level, list, expected, words) in [
+        (8, vec![], None, ""),
+        (9, vec![], Some(false), ""),
+        (
+            9,
+            vec![Digest::of(b"listed")],
+            Some(true),
+            "vb: unlisted build",
+        ),
+    ] {
+        let governance = authority.governance.as_mut().unwrap();
+        (governance.feature_level, governance.roster.builds.verifiers) = (level, list);
+        let own = (governance.roster.nodes[0].node_id, "unknown");
+        let found = redlatch_model::builds::unlisted(authority, own, &reported);
+        assert_eq!(found.first().map(|it| it.is_certain), expected);
+        expect(State::Green, words, |it| {
+            it.status.unlisted_builds = found.into_iter().map(Into::into).collect();
+        });
+    }
+}
+
+#[test]
+fn counts_the_problems_of_each_effect_for_alerts() {
+    let text = metrics(&[Problem::unavailable("", "")]);
+    for line in ["{effect=\"stopped\"} 0\n", "{effect=\"unavailable\"} 1\n"] {
+        assert!(text.contains(line), "{text}");
+    }
+}
