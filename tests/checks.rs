@@ -3,6 +3,7 @@
 mod autonomy;
 mod blocks;
 mod door;
+mod heads;
 mod releases;
 mod runs;
 

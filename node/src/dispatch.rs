@@ -320,6 +320,42 @@ mod tests {
     }
 
     #[test]
+    fn keeps_back_the_jobs_in_the_scope_of_a_stop_also_at_level_9() {
+        use redlatch_kit::journal::*;
+
+        let jobs = |scope: &str| {
+            let red = |world: &mut World| _ = world.latch(Outbox::new().red(world, &id(scope)));
+            let mut world = World::with_runner(9);
+            let mission = world.start_mission(brief());
+            world.land_for(mission, NO_COMMIT, 1);
+            world.claim_value(mission, digest("commit"));
+            red(&mut world);
+            let proofs = open_jobs(
+                &world.state.authority,
+                &world.governance().subjects[&id("runner")],
+            );
+
+            let mut world = World::with_crew();
+            let places = vec![id("docs"), id("repo")];
+            world.start_mission(redlatch_types::records::BriefV1 {
+                places,
+                ..brief_with_step(work_contract(|_| {}))
+            });
+            red(&mut world);
+            let duties = Dispatch::default().open_duties(
+                &world.state.authority,
+                &id("worker"),
+                Monotonic::now(),
+            );
+            (proofs.len(), duties.len())
+        };
+        assert_eq!(jobs("subject:other"), (1, 1));
+        assert_eq!(jobs("subject:runner"), (0, 1));
+        assert_eq!(jobs("repository:repo"), (0, 0));
+        assert_eq!(jobs("repository:docs"), (1, 0));
+    }
+
+    #[test]
     fn two_processes_with_one_name_get_different_jobs_and_a_repeat_gets_the_same() {
         let (mut dispatch, now) = (Dispatch::default(), Monotonic::now());
         let open = [job(1, "agent"), job(2, "agent")];

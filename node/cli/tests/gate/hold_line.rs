@@ -155,6 +155,54 @@ async fn denies_a_push_if_a_red_arrives_after_the_claim() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
+    use redlatch_kit::journal::NO_COMMIT;
+    use redlatch_types::Bytes;
+    use redlatch_types::records::{ActionPayload, BaseV1, ProtectionV1, Text, Tier};
+
+    let bench = Bench::new().await;
+    let [_, b, _] = bench.first_commits();
+    use_patient_hold_line(&bench);
+    let scratch = "refs/heads/scratch";
+    bench.cluster.world(|world| {
+        world.raise_level(9);
+        world.ok(world.pulse(world.now()));
+        world.land(scratch, NO_COMMIT, 1);
+        let protection = ProtectionV1 {
+            ref_prefixes: vec![Text::lossy("refs/heads/release/")],
+            ..world
+                .governance()
+                .constitution
+                .protection_of(&redlatch_kit::id("repo"))
+        };
+        world.make_change(world.amendment(|it| it.protections = vec![protection]));
+        world.make_change(world.demotion("agent", Tier::A1));
+    });
+    let land = |reference: &str, base: Option<&str>| {
+        let intent = bench.cluster.world(|world| {
+            let mut proposal = world.proposal("agent", reference, NO_COMMIT, 1);
+            (proposal.applicable_grant_id, proposal.asks_persons_optional) = (None, Some(true));
+            proposal.base_optional = base.map(|it| BaseV1 {
+                reference: Text::lossy(it),
+                head: Bytes(vec![1; 20]),
+            });
+            if let ActionPayload::Land(land) = &mut proposal.payload {
+                land.new = Bytes(hex::decode(b).expect("hex"));
+            }
+            let intent = world.freeze_as("agent", &proposal).expect("accepted");
+            world.commit_approved(intent);
+            intent
+        });
+        bench.land(intent, b, reference)
+    };
+    land("refs/heads/release/1", Some(scratch)).refused("refused stale_head: ");
+    bench.actuator.holds(0, &[subject("alice")]);
+    land("refs/heads/release/2", None).refused("refused held: ");
+    bench.actuator.holds(0, &[subject("bob")]);
+    land("refs/heads/release/3", None).ok();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn limits_the_age_of_the_actuators_answer() {
     let bench = Bench::new().await;
     let [a, b, _] = bench.first_commits();
