@@ -193,6 +193,8 @@ fn a_waiting_landing_is_proposed_again_after_a_change_and_never_after_a_red() {
         );
     });
     organism.wait_until_stops_end("after the RED");
+    as_operator(&organism, "admit kim --new agent")
+        .assert_exit(REFUSED, &["stops in force: ", "repository other"]);
     organism
         .land(&organism.commit("elsewhere"), LAND_TIMEOUT_S)
         .assert_exit(0, &[]);

@@ -12,8 +12,8 @@ use redlatch_proto::v1;
 const TIME_TO_LIVE: Duration = Duration::from_secs(30);
 /// Most connections of one subject. A further one replaces the one that has been silent longest.
 const PER_SUBJECT_MAX: usize = 16;
-/// Most connections in an answer.
-const LISTED_MAX: usize = 1_024;
+/// A page ends with the subject that reaches this number of connections.
+const PAGE_LENGTH: usize = 1_024;
 const INGRESS_BYTES_MAX: usize = 16;
 const ACTIVITY_BYTES_MAX: usize = 200;
 
@@ -51,21 +51,27 @@ impl Presence {
         Ok(())
     }
 
-    /// Forgets the silent connections, and lists the others.
-    pub(crate) fn list(&mut self, now: Monotonic) -> Vec<v1::Present> {
+    /// Forgets the silent connections, and lists a page of the others, from the subject after `after`.
+    pub(crate) fn list(&mut self, now: Monotonic, after: &str) -> v1::PresenceResponse {
         self.0.retain(|_, connections| {
             connections.retain(|(_, at)| now.since(*at) < TIME_TO_LIVE);
             !connections.is_empty()
         });
-        let present = self.0.iter().flat_map(|(subject, connections)| {
-            connections.iter().map(move |(connection, at)| v1::Present {
+        let mut page = v1::PresenceResponse::default();
+        for (subject, connections) in self.0.iter().filter(|(it, _)| it.as_str() > after) {
+            let present = connections.iter().map(|(connection, at)| v1::Present {
                 subject: subject.clone(),
                 connection: Some(connection.clone()),
                 age_ms: ms(now.since(*at)),
                 time_to_live_ms: ms(TIME_TO_LIVE.saturating_sub(now.since(*at))),
-            })
-        });
-        present.take(LISTED_MAX).collect()
+            });
+            page.present.extend(present);
+            if page.present.len() >= PAGE_LENGTH {
+                page.next.clone_from(subject);
+                break;
+            }
+        }
+        page
     }
 }
 
@@ -80,9 +86,7 @@ impl LastCalls {
             return;
         }
         let mut calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if calls.len() < LISTED_MAX || calls.contains_key(caller) {
-            calls.insert(caller.clone(), Monotonic::now());
-        }
+        calls.insert(caller.clone(), Monotonic::now());
     }
 
     pub(crate) fn list(&self) -> Vec<v1::LastCall> {
@@ -117,14 +121,14 @@ mod tests {
         for (instance, at) in [(1, start), (2, start), (3, later), (2, later)] {
             presence.note("agent", connection(instance), at).unwrap();
         }
-        assert_eq!(presence.list(later).len(), 3);
+        assert_eq!(presence.list(later, "").present.len(), 3);
         let closed = v1::Connection {
             is_closed: true,
             ..connection(3)
         };
         presence.note("agent", closed, later).unwrap();
 
-        let listed = presence.list(start.plus(TIME_TO_LIVE));
+        let listed = presence.list(start.plus(TIME_TO_LIVE), "").present;
         assert_eq!(listed.len(), 1);
         assert_eq!(listed[0].connection, Some(connection(2)));
         assert_eq!(
@@ -146,8 +150,23 @@ mod tests {
         };
         assert!(presence.note("quiet", long, now).is_err());
 
-        let listed = presence.list(now);
+        let listed = presence.list(now, "").present;
         assert_eq!(listed.len(), PER_SUBJECT_MAX + 1);
         assert_eq!(listed[PER_SUBJECT_MAX].subject, "quiet");
+    }
+
+    #[tokio::test]
+    async fn a_second_page_has_the_remaining_subjects() {
+        let (mut presence, now) = (Presence::default(), Monotonic::now());
+        for subject in (0..=PAGE_LENGTH).map(|it| format!("{it:04}")) {
+            presence.note(&subject, connection(0), now).unwrap();
+        }
+        let first = presence.list(now, "");
+        let second = presence.list(now, &first.next);
+        assert_eq!(
+            (first.present.len(), second.present.len()),
+            (PAGE_LENGTH, 1)
+        );
+        assert!(second.present[0].subject == "1024" && second.next.is_empty());
     }
 }

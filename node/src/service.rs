@@ -143,7 +143,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         request: Request<v1::IntentsRequest>,
     ) -> Result<Response<v1::IntentsResponse>, Status> {
         self.caller(&request, Access::Enrolled)?;
-        let answer = intents::intents(&self.0)?;
+        let answer = intents::intents(&self.0, &request.get_ref().after)?;
         Ok(Response::new(answer))
     }
 
@@ -201,13 +201,14 @@ impl<E: Engine> Authority for AuthorityService<E> {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let now = Monotonic::now();
-        if let Some(own) = request.into_inner().own {
+        let v1::PresenceRequest { own, after } = request.into_inner();
+        if let Some(own) = own {
             let noted = presence.note(&caller.name, own, now);
             noted.map_err(|limits| NoAnswer::Invalid.status(limits))?;
         }
         Ok(Response::new(v1::PresenceResponse {
-            present: presence.list(now),
             last_calls: self.0.last_calls.list(),
+            ..presence.list(now, &after)
         }))
     }
 

@@ -13,13 +13,15 @@ use redlatch_journal::admit::RedEntry;
 use redlatch_journal::registry::APPROVAL_LEVEL;
 use redlatch_journal::{Command, admit};
 use redlatch_kit::{self as world, MAIN, Outbox, START, World};
+use redlatch_model::gates;
 use redlatch_node::drivers::void_transactions;
 use redlatch_node::pending_reds::PendingReds;
 use redlatch_node::view::{self, StatusQuery};
 use redlatch_types::command::RawCommand;
+use redlatch_types::limits::MOVED_REFS_MAX;
 use redlatch_types::records::{
-    AbortReason, EffectState, OutcomeKind, RedScope, RollbackOrderV1, ScopeState, StatusV1,
-    WithdrawalV1,
+    AbortReason, EffectState, GateReportV1, OutcomeKind, RedScope, RollbackOrderV1, ScopeState,
+    StatusV1, Text, WithdrawalV1,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MarkerNumber, NodeId};
 
@@ -244,9 +246,10 @@ fn lists_live_intents_with_their_recorded_approvals() {
     let challenge = world.challenge(change, &alice);
     let approval = world.approve(challenge, &mut alice);
     world.ok(world::record(&approval));
-    let listed = view::live_intents(&world.state.authority, |_| {
+    let listed = view::intents_page(&world.state.authority, &[], |_| {
         panic!("the journal records the approvals")
-    });
+    })
+    .intents;
     let digests: Vec<&[u8]> = listed.iter().map(|it| &it.intent_digest[..]).collect();
     assert_eq!(digests, [&change.0.0[..], &landing.0.0[..]]);
     let (change, landing) = (&listed[0], &listed[1]);
@@ -258,6 +261,48 @@ fn lists_live_intents_with_their_recorded_approvals() {
     assert_eq!((landing.approvers.len(), landing.required), (0, 0));
 }
 
+#[test]
+fn a_second_page_has_the_intents_that_a_busy_agent_has_displaced() {
+    let mut world = World::new();
+    let oldest = world.freeze_landing(MAIN, 1, 2);
+    world.tick(world.now() + 1_000);
+    for _ in 0..view::INTENTS_MAX {
+        world.freeze_landing(OTHER, 1, 2);
+    }
+    let page = |after| view::intents_page(&world.state.authority, after, |_| BTreeSet::new());
+    let first = page(&[]);
+    let second = page(&first.next);
+    assert_eq!(
+        (first.intents.len(), second.intents.len()),
+        (view::INTENTS_MAX, 1)
+    );
+    assert!(second.intents[0].intent_digest == oldest.0.0 && second.next.is_empty());
+}
+
+#[test]
+fn many_moved_refs_hide_no_other_drift() {
+    let mut world = World::new();
+    world.land(MAIN, 0, 7);
+    let next = world.freeze_landing(MAIN, 7, 8);
+    let moved = world.intent(next).payload.land().unwrap().clone();
+    for name in ["a", "b", "c"] {
+        let report = GateReportV1 {
+            moved: vec![moved.clone(); MOVED_REFS_MAX],
+            weakness: Text::lossy("weak"),
+            ..GateReportV1::first(world::id(name))
+        };
+        world.state.authority.gates.insert(world::id(name), report);
+    }
+    let drifts = gates::drifts(&world.state.authority);
+    for text in ["weak", "and 12 more", "more refs may have moved"] {
+        assert_eq!(
+            drifts.iter().filter(|it| it.text.starts_with(text)).count(),
+            3,
+            "{text}"
+        );
+    }
+}
+
 /// Below the feature level at which the journal records approvals, the leader knows them.
 #[test]
 fn lists_approvals_that_only_the_node_keeps() {
@@ -266,7 +311,7 @@ fn lists_approvals_that_only_the_node_keeps() {
         assert_eq!(*digest, intent);
         BTreeSet::from([world::id("alice")])
     };
-    let listed = view::live_intents(&world.state.authority, kept);
+    let listed = view::intents_page(&world.state.authority, &[], kept).intents;
     assert_eq!(listed[0].approvers, ["alice"]);
 }
 

@@ -142,6 +142,19 @@ fn a_restarted_server_finishes_the_landing_that_persons_have_approved() {
 
     bad_calls_are_refused(&mut restarted, &clone);
     the_next_call_names_the_refused_commit(&mut restarted, &clone);
+
+    // Without the actuator the stop stays incomplete, and the landing goes on waiting.
+    clone.commit("check.sh", "echo again\n");
+    let waiting = restarted.until("land", &json!({ "rebase": true }), "Persons decide");
+    organism.suspend("actuator");
+    let raise = "red raise --scope subject:agent --reason drill";
+    Answer::of(&mut clone.command("operator", raise));
+    restarted.until(
+        "wait",
+        &waiting["next"]["arguments"],
+        "(pending): subject agent",
+    );
+    organism.resume("actuator");
 }
 
 /// The channel that the frozen intent names, and that policies read.
@@ -244,6 +257,7 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     clone
         .run(claude)
         .assert_exit(BLOCKED, &["description of the call"]);
+    every_tool_names_the_runner_that_has_never_run(&organism, &clone);
 
     clone.json(
         "operator",
@@ -285,6 +299,22 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     mcp.until("remember", &json!({ "text": "outage" }), DONE);
     let notes = mcp.until("recall", &json!({}), "outage");
     assert_eq!(notes["untrusted_data"]["records"][0]["author"], "agent");
+}
+
+fn every_tool_names_the_runner_that_has_never_run(organism: &Organism, clone: &Checkout) {
+    const SILENT: &str = "the runner second for the check lint is silent";
+    organism.propose_and_approve(&["check", "lint", "--command", "ls", "--runner", "second"]);
+    let status = Mcp::start(clone).until("status", &json!({}), SILENT);
+    assert_eq!(status["state"], "unavailable", "{status:#}");
+    let doctor = format!(
+        "doctor --folder {}",
+        organism.path("organism/clients/agent")
+    );
+    for words in ["status", "manifest", &doctor] {
+        eventually(words, STEP_TIMEOUT, || {
+            clone.run(words).out.contains(SILENT).then_some(())
+        });
+    }
 }
 
 fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {

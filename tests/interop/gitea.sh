@@ -306,6 +306,15 @@ a_red_stops_and_undoes() {
     await in_force decided grant restore --dataset README.md --rollback-plan README.md
     commit last
     expect 0 landed redlatch land --wait 600
+
+    kill_relay
+    number="$(request unclaimed)"
+    begin_landing committed --pr "$number"
+    redlatch --as operator red raise --scope subject:agent --reason test >"$work/answer" 2>&1
+    end_landing 3 'has not landed'
+    start_relay
+    await 'Not landed: a stop came first' api agent GET "./issues/$number/comments"
+    await '"state":"failure"' api agent GET ./commits/unclaimed/status
 }
 
 start_forge

@@ -14,9 +14,11 @@ mod public_file;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
+use futures::future::select;
 use redlatch_client::answer::Admitted;
 use redlatch_client::client::time_limit;
 use redlatch_client::in_force::InForce;
@@ -40,6 +42,8 @@ pub use change::Options;
 
 /// Pause between two questions whether the witnesses have signed the new roster.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// Pause between two questions whether a stop holds the admission.
+const STOP_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the witnesses may take for that.
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -93,14 +97,15 @@ pub async fn admit(
         party.fingerprint()
     ));
     let approvers = local.iter().flat_map(|it| &it.approvers);
-    let admitted = get_decided(
-        client,
+    let approvers = Vec::from_iter(approvers);
+    let decided = get_decided(
+        client.for_call().await?,
         folder,
         &newcomer,
         arguments,
-        &approvers.collect::<Vec<_>>(),
-    )
-    .await?;
+        &approvers,
+    );
+    let admitted = naming_stops(&client, decided).await?;
     let (until, bytes) = (admitted.record.admission.expires_at, admitted.to_bytes());
     let public = PublicFile::Admission(Box::new(admitted));
     let (path, next) = match &local {
@@ -127,6 +132,31 @@ pub async fn admit(
         fingerprint: public.fingerprint(),
     };
     Ok(Advised::new(answer).and(format!("next: {next}")))
+}
+
+/// Waits for an admission. Every stop holds it, so this names the stops during the wait, and in a failure.
+async fn naming_stops(
+    client: &Client,
+    decided: impl Future<Output = Result<AdmissionFile, Failure>>,
+) -> Result<AdmissionFile, Failure> {
+    let notify = async {
+        loop {
+            world::sleep(STOP_INTERVAL).await;
+            if let Some(stops) = client.describe_stops().await {
+                client.reporter().notice(stops);
+                return std::future::pending().await;
+            }
+        }
+    };
+    let mut result = select(pin!(decided), pin!(notify)).await.factor_first().0;
+    if let Err(failure) = &mut result
+        && (failure.refusal.is_some() || failure.code == ExitCode::Unavailable)
+        && let Some(stops) = client.describe_stops().await
+    {
+        failure.text += &format!(" ({stops})");
+        failure.hint = Some("every stop holds an admission: persons end it with redlatch propose reset; then run this command again".to_owned());
+    }
+    result
 }
 
 /// Reads one enrolment, and the passkeys that belong to it.

@@ -117,7 +117,11 @@ fn list_text(answer: &LiveIntents) -> String {
         "RESOURCE",
         "WHAT",
     ];
-    output::table(&headings, &rows)
+    let more = match answer.is_cut {
+        true => "older intents may be missing: upgrade the nodes\n",
+        false => "",
+    };
+    output::table(&headings, &rows) + more
 }
 
 fn row(intent: &LiveIntent) -> Vec<String> {
@@ -165,13 +169,23 @@ mod tests {
     #[test]
     fn shows_the_approvals_and_escapes_texts() {
         let intents = vec![intent("frozen")];
-        let shown = list_text(&LiveIntents { intents });
+        let shown = list_text(&LiveIntents {
+            intents,
+            is_cut: true,
+        });
+        assert!(shown.contains("may be missing"), "{shown}");
         let words = ["1 of 2", "m\\u{430}in", "land: from 0b to 1c", "1970-01-01"];
         assert!(words.iter().all(|it| shown.contains(it)), "{shown}");
         for stage in ["committed", "void"] {
             assert_eq!(row(&intent(stage))[3], "", "{stage}");
         }
         let intents = Vec::new();
-        assert_eq!(list_text(&LiveIntents { intents }), "no live intents\n");
+        assert_eq!(
+            list_text(&LiveIntents {
+                intents,
+                is_cut: false
+            }),
+            "no live intents\n"
+        );
     }
 }

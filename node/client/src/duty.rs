@@ -16,6 +16,7 @@ use std::time::Duration;
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Run;
 use redlatch_link::exit::ExitCode;
+use redlatch_link::text::cut_list;
 use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
@@ -348,7 +349,7 @@ impl Assignment {
                 notes.extend(delivered.drain(..).map(|it| it.to_string()));
             }
         }
-        notes.truncate(CARRIED_NOTES_MAX);
+        let notes = cut_list(notes, CARRIED_NOTES_MAX);
         match notes.is_empty() || self.facts.state.work.carry_forward.is_some() {
             true => self.act(&Act::Complete(Vec::new())).await,
             false => self.act(&Act::CarryForward(notes)).await,

@@ -6,6 +6,7 @@ pub mod cause;
 mod list;
 mod outcome;
 pub(crate) mod report;
+mod stopped;
 mod votes;
 pub(crate) mod watch;
 

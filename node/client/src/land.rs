@@ -311,6 +311,7 @@ async fn attempt(
     in_force: &InForce,
     mut plan: Plan<'_>,
 ) -> Result<(Landed, Option<Failure>), Failure> {
+    branch::check_moves(&plan.land)?;
     let branch = plan.land.resource.clone();
     client.report(Progress::Landing(plan.commit.to_string(), branch));
     let is_new = matches!(plan.start, Start::Freeze(..));
@@ -364,7 +365,7 @@ async fn attempt(
         Some(relayed::outcome(client, &watch, plan, transaction, wait).await?)
     } else {
         let until = Monotonic::now().plus(push_wait(client, plan, &watch, &commit_leaf));
-        push_branch(client, plan, intent, until).await?;
+        push_branch(client, plan, &watch, until).await?;
         gate_claim::check(client, &plan.land.resource, transaction, until).await?;
         client.report(Progress::Pushed);
         watch.outcome(REPORT_WAIT).await?
@@ -484,17 +485,22 @@ fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitL
 async fn push_branch(
     client: &Client,
     plan: &Plan<'_>,
-    intent: IntentDigest,
+    watch: &Watch<'_>,
     until: Monotonic,
 ) -> Result<(), Failure> {
-    let reference = plan.land.resource.reference.as_str();
+    let (reference, intent) = (plan.land.resource.reference.as_str(), watch.intent());
     let (mut pause, mut last_reason) = (RETRY_PAUSE, String::new());
     loop {
         let pushed = push::landing(&plan.git, plan.remote, &plan.commit, reference, intent);
         let Err(failure) = pushed else {
             return Ok(());
         };
-        if !is_temporary_after_commit(&failure) || until.since(Monotonic::now()) <= pause {
+        let is_temporary = is_temporary_after_commit(&failure);
+        if is_temporary || failure.code != ExitCode::Refused {
+            // A gate that is down cannot say that a stop has come.
+            watch.check_claimable().await?;
+        }
+        if !is_temporary || until.since(Monotonic::now()) <= pause {
             return Err(after_commit(failure, intent));
         }
         if failure.text != last_reason {

@@ -223,10 +223,9 @@ pub(crate) async fn waiting_intent(
     (signer, in_force): (&Signer, &InForce),
     payload: &ActionPayload,
 ) -> Result<Option<(IntentDigest, EventId)>, Failure> {
-    let live = client
-        .ask(async |left| client.nodes.intents(left).await)
-        .await?
-        .intents;
+    let (live, _) = client
+        .ask(async |left| client.nodes.all_intents(left).await)
+        .await?;
     let is_similar = |it: &&v1::LiveIntent| {
         it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word()
     };
@@ -504,6 +503,8 @@ fn reset(
             "warning: the journal will not carry out this reset. Name only grounds in force, and all that share a \
              scope with them: redlatch governance lists them",
         );
+    } else if let Some(step) = grants::step_after(&reset, in_force) {
+        reporter.notice(step);
     }
     Ok(reset)
 }

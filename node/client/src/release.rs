@@ -209,6 +209,11 @@ async fn released(
             }
         }
     }
+    if last > SEARCHED_MISSIONS_MAX as u64 {
+        client.reporter().notice(format!(
+            "searched only the latest {SEARCHED_MISSIONS_MAX} missions for an earlier release of {name} {version}"
+        ));
+    }
     Ok(None)
 }
 

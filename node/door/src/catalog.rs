@@ -354,6 +354,8 @@ impl Operation {
             _ => {}
         }
         let mut reply = running.await;
+        let is_waiting =
+            reply.state == State::Waiting && reply.next.tool.as_deref() == Some("wait");
         let may_be_stop = reply
             .code
             .as_deref()
@@ -366,6 +368,11 @@ impl Operation {
                 Ok(Some(OwnStop::Pending)) => reply.next = Next::pending(),
                 _ => {}
             }
+        }
+        if (is_waiting || may_be_stop || reply.state == State::Stopped)
+            && let Some(stops) = door.client.describe_stops().await
+        {
+            reply.name_stops(&stops);
         }
         reply
     }

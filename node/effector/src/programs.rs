@@ -10,6 +10,7 @@ use std::time::Duration;
 use redlatch_client::environment;
 use redlatch_gate::effector::{Ending, Job, Programs};
 use redlatch_link::file::{self, Access};
+use redlatch_link::text::cut_list;
 use redlatch_link::world;
 use redlatch_terminal::output::note;
 use redlatch_types::Digest;
@@ -124,12 +125,10 @@ impl Workplace {
             Ok(server) => Ok(Some((process, server))),
             Err(reason) => {
                 process.end().await;
-                process
-                    .output()
-                    .text()
-                    .lines()
-                    .take(20)
-                    .for_each(|it| note(&format!("redlatch: the MCP server wrote: {it:?}")));
+                let text = process.output().text();
+                for line in cut_list(text.lines().map(|it| format!("{it:?}")), 20) {
+                    note(&format!("redlatch: the MCP server wrote: {line}"));
+                }
                 Err(reason)
             }
         }

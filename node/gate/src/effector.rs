@@ -158,7 +158,7 @@ pub async fn open_calls(
         due,
         foreign: Vec::new(),
     };
-    let work = gate.work(false, Vec::new()).await?;
+    let work = gate.work(None, Vec::new()).await?;
     for call in work.calls.into_iter().chain(work.promotions) {
         let digest = call.intent_digest[..]
             .try_into()

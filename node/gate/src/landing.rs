@@ -296,7 +296,7 @@ pub async fn settle_unstored(
     state: &GateState<impl Store>,
 ) -> Result<usize, GateError> {
     // Nodes of an earlier build do not list the open landings.
-    let work = gate.work(false, Vec::new()).await.unwrap_or_default();
+    let work = gate.work(None, Vec::new()).await.unwrap_or_default();
     let stored = state.claims()?;
     let unstored = work.landings.iter().filter(|landing| {
         let is_its_claim = |it: &OpenClaim| it.intent.0.0[..] == landing.intent_digest;

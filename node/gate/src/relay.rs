@@ -198,7 +198,7 @@ pub async fn relay(
         first_error = first_error.or(fence_off(gate, fenced, state, open).await.err());
     }
     let pending = reconcile(gate, fenced, state).await;
-    for landing in gate.work(false, Vec::new()).await?.landings {
+    for landing in gate.work(None, Vec::new()).await?.landings {
         first_error = first_error.or(land(gate, fenced, state, &landing).await.err());
     }
     first_error.map_or(pending, Err)
@@ -333,7 +333,7 @@ impl Gate {
     /// [`GateError`] if the nodes do not answer.
     pub async fn has_work(&self) -> Result<bool, GateError> {
         Ok(!self.rollbacks().await?.is_empty()
-            || !self.work(false, Vec::new()).await?.landings.is_empty())
+            || !self.work(None, Vec::new()).await?.landings.is_empty())
     }
 }
 

@@ -8,7 +8,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_link::world::Monotonic;
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
-use redlatch_types::limits::MOVED_REFS_MAX;
+use redlatch_types::limits::{MOVED_REFS_MAX, RESOURCES_MAX};
 use redlatch_types::records::{
     ConstitutionV1, GateReportV1, GitRef, LandPayload, ProtectionV1, Text, candidate_digest,
 };
@@ -19,11 +19,17 @@ use crate::push::{CANDIDATES, EVIDENCE};
 use crate::refusal::GateError;
 use crate::voters::answers;
 
-/// Most refs about which the gate asks at once.
-const ASKED_MAX: usize = 4_096;
+/// Most refs in one question, and most heads in one answer.
+const PAGE_LENGTH: usize = 4_096;
+/// What the gate reports if it cannot read all heads.
+const HEADS_CUT: &str =
+    "a node lists only a part of the heads, so other refs can move unnoticed: upgrade the nodes";
 
 /// The object id of each ref of a repository.
 pub type Refs = BTreeMap<String, Vec<u8>>;
+
+/// The journal's head of each ref.
+type Heads = BTreeMap<String, v1::RefHead>;
 
 /// The result of comparing refs with the journal.
 #[derive(Clone, Debug)]
@@ -32,20 +38,35 @@ pub struct Survey {
     pub refs: Refs,
     /// The protection, as one node shows it.
     pub protection: ProtectionV1,
-    /// The protected refs that are not at their head in the journal.
+    /// The protected refs that are not at their head in the journal, by name.
     pub moved: Vec<LandPayload>,
+    /// Whether heads may be missing from the comparison.
+    is_cut: bool,
     last: Option<GateReportV1>,
 }
 
+impl Survey {
+    /// Adds the first moved refs to a report. The nodes tell people if a report is full.
+    fn fill(&self, report: &mut GateReportV1) {
+        report.moved = self.moved.iter().take(MOVED_REFS_MAX).cloned().collect();
+        if self.is_cut {
+            let both = format!("{HEADS_CUT}; {}", report.unknown);
+            report.unknown = Text::lossy(both.trim_end_matches("; "));
+        }
+    }
+}
+
 impl Gate {
+    /// What the gate has to do. With `heads_after`, also a page of heads.
     pub(crate) async fn work(
         &self,
-        with_heads: bool,
+        heads_after: Option<Vec<u8>>,
         stored: Vec<Vec<u8>>,
     ) -> Result<v1::GateWorkResponse, GateError> {
         let request = v1::GateWorkRequest {
             repository: self.identity().repository.to_string(),
-            with_heads,
+            with_heads: heads_after.is_some(),
+            heads_after: heads_after.unwrap_or_default(),
             stored,
         };
         Ok(self
@@ -53,6 +74,23 @@ impl Gate {
             .nodes
             .gate_work(request, self.bounds().deadline)
             .await?)
+    }
+
+    /// Reads all pages of heads, and returns the last page too. That page is full only if heads may be missing.
+    async fn heads(&self) -> Result<(Heads, v1::GateWorkResponse), GateError> {
+        let (mut heads, mut page) = (Heads::new(), v1::GateWorkResponse::default());
+        for _ in 0..=RESOURCES_MAX / PAGE_LENGTH {
+            page = self.work(Some(page.next_heads), Vec::new()).await?;
+            heads.extend(
+                page.heads
+                    .iter()
+                    .map(|it| (it.reference.clone(), it.clone())),
+            );
+            if page.next_heads.is_empty() {
+                break;
+            }
+        }
+        Ok((heads, page))
     }
 
     /// The protection of the repository, as each of a majority of the voters shows it. Only what all allow is allowed.
@@ -79,14 +117,15 @@ impl Gate {
         &self,
         list: impl FnOnce() -> Result<Refs, GateError>,
     ) -> Result<Survey, GateError> {
-        let before = self.work(true, Vec::new()).await?;
+        let (before, earlier_page) = self.heads().await?;
         let refs = list()?;
-        let after = self.work(true, Vec::new()).await?;
-        let protection = ProtectionV1::from_canonical(&after.protection);
+        let (after, page) = self.heads().await?;
+        let protection = ProtectionV1::from_canonical(&page.protection);
         let protection = protection.map_err(|_| Refusal::FeatureLevel)?;
         Ok(Survey {
-            moved: moved(&protection, &before.heads, &refs, &after.heads),
-            last: GateReportV1::from_canonical(&after.report).ok(),
+            moved: moved(&protection, &before, &refs, &after),
+            is_cut: page.heads.len().max(earlier_page.heads.len()) >= PAGE_LENGTH,
+            last: GateReportV1::from_canonical(&page.report).ok(),
             refs,
             protection,
         })
@@ -101,11 +140,9 @@ impl Gate {
         survey: &Survey,
         describe: impl FnOnce(&mut GateReportV1),
     ) -> Result<(), GateError> {
-        let mut report = GateReportV1 {
-            moved: survey.moved.clone(),
-            ..GateReportV1::first(self.identity().repository.clone())
-        };
+        let mut report = GateReportV1::first(self.identity().repository.clone());
         describe(&mut report);
+        survey.fill(&mut report);
         self.replace_report(survey.last.as_ref(), report).await
     }
 
@@ -131,7 +168,7 @@ impl Gate {
     /// # Errors
     /// As from [`Gate::report_survey`].
     pub async fn report_unknown(&self, reason: &str) -> Result<(), GateError> {
-        let Ok(last) = GateReportV1::from_canonical(&self.work(false, Vec::new()).await?.report)
+        let Ok(last) = GateReportV1::from_canonical(&self.work(None, Vec::new()).await?.report)
         else {
             return Ok(());
         };
@@ -146,16 +183,16 @@ impl Gate {
 /// The refs that differ from a head which the journal had both before and after they were read.
 fn moved(
     protection: &ProtectionV1,
-    before: &[v1::RefHead],
+    before: &Heads,
     refs: &Refs,
-    after: &[v1::RefHead],
+    after: &Heads,
 ) -> Vec<LandPayload> {
     let differs =
         |it: &&v1::RefHead| refs.get(&it.reference).map_or(&[][..], Vec::as_slice) != it.head;
     let moved = after
-        .iter()
+        .values()
         .filter(differs)
-        .filter(|it| protection.covers(&it.reference) && before.contains(it));
+        .filter(|it| protection.covers(&it.reference) && before.get(&it.reference) == Some(it));
     let moved = moved.map(|it| LandPayload {
         resource: GitRef {
             repository: protection.repository.clone(),
@@ -164,7 +201,7 @@ fn moved(
         old: Bytes(it.head.clone()),
         new: Bytes(refs.get(&it.reference).cloned().unwrap_or_default()),
     });
-    moved.take(MOVED_REFS_MAX).collect()
+    moved.collect()
 }
 
 /// Since when nothing has needed each ref of a candidate or of evidence. A client pushes these refs before the journal
@@ -187,11 +224,11 @@ impl UnusedRefs {
         let stored = refs
             .keys()
             .filter_map(|name| Some((digest_of(repository, name)?.0.to_vec(), name)));
-        let stored: BTreeMap<Vec<u8>, &String> = stored.take(ASKED_MAX).collect();
-        let unneeded = gate
-            .work(false, stored.keys().cloned().collect())
-            .await?
-            .unneeded;
+        let stored: BTreeMap<Vec<u8>, &String> = stored.collect();
+        let mut unneeded = Vec::new();
+        for page in Vec::from_iter(stored.keys().cloned()).chunks(PAGE_LENGTH) {
+            unneeded.extend(gate.work(None, page.to_vec()).await?.unneeded);
+        }
         let names = unneeded.iter().filter_map(|it| stored.get(it));
         self.0 = names
             .map(|name| {
@@ -250,7 +287,23 @@ mod tests {
         let refs = refs
             .map(|(name, id)| (format!("refs/heads/{name}"), vec![id]))
             .into();
-        let found = moved(&protection, &before, &refs, &after);
+        let by_name = |all: &[v1::RefHead]| {
+            Heads::from_iter(all.iter().map(|it| (it.reference.clone(), it.clone())))
+        };
+        let found = moved(&protection, &by_name(&before), &refs, &by_name(&after));
+        let mut report = GateReportV1::first(protection.repository.clone());
+        let cut = Survey {
+            refs,
+            protection,
+            moved: vec![found[0].clone(); MOVED_REFS_MAX + 1],
+            is_cut: true,
+            last: None,
+        };
+        cut.fill(&mut report);
+        assert_eq!(
+            (report.moved.len(), report.unknown.as_str()),
+            (MOVED_REFS_MAX, HEADS_CUT)
+        );
         let found: Vec<_> = found
             .iter()
             .map(|it| (it.resource.reference.as_str(), &it.new.0[..]))
@@ -258,8 +311,8 @@ mod tests {
         assert_eq!(
             found,
             [
-                ("refs/heads/p-moved", &[2][..]),
-                ("refs/heads/p-deleted", &[])
+                ("refs/heads/p-deleted", &[][..]),
+                ("refs/heads/p-moved", &[2])
             ]
         );
     }

@@ -16,9 +16,11 @@ use std::time::Duration;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::UnusedRefs;
 use redlatch_link::exit::Failure;
+use redlatch_link::text::cut_list;
 use redlatch_link::world;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
 use redlatch_terminal::output::note;
+use redlatch_types::limits::MOVED_REFS_MAX;
 use redlatch_types::records::LandPayload;
 use tokio::signal::unix::Signal;
 
@@ -194,10 +196,8 @@ fn signal_value(fault: Option<&Fault>) -> i64 {
 
 /// Names the refs that have moved without the gate. `None` if there are none.
 pub(crate) fn drift_text(moved: &[LandPayload]) -> Option<String> {
-    let names: Vec<&str> = moved
-        .iter()
-        .map(|it| it.resource.reference.as_str())
-        .collect();
+    let names = moved.iter().map(|it| it.resource.reference.to_string());
+    let names = cut_list(names, MOVED_REFS_MAX);
     (!names.is_empty()).then(|| {
         format!(
             "moved without the gate: {}; persons can accept that with redlatch propose adopt",

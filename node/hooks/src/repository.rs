@@ -183,13 +183,22 @@ impl Repository {
             let protected = refs.iter().filter(|(name, _)| {
                 name.starts_with(BRANCHES) && protections.iter().all(|it| it.covers(name))
             });
-            for (head, _) in protected
-                .filter_map(|(_, head)| ObjectId::of_bytes(head))
-                .take(COMPARED_BRANCHES_MAX)
-            {
+            // Lasting branches have shorter names than those for one change.
+            let mut protected = Vec::from_iter(protected);
+            protected.sort_by_key(|(name, _)| name.len());
+            let heads = protected
+                .iter()
+                .filter_map(|(_, head)| ObjectId::of_bytes(head));
+            for (head, _) in heads.take(COMPARED_BRANCHES_MAX) {
                 if !self.git.changes_gitlinks(Some(&head), id)? {
                     return Ok(());
                 }
+            }
+            if protected.len() > COMPARED_BRANCHES_MAX {
+                redlatch_terminal::output::note(&format!(
+                    "redlatch: compared the submodules with only {COMPARED_BRANCHES_MAX} of {} protected branches",
+                    protected.len()
+                ));
             }
         }
         checked

@@ -58,7 +58,7 @@ impl Sentinel {
         moved: &[LandPayload],
         signalled: &mut Vec<LandPayload>,
     ) -> Result<(), String> {
-        if moved.iter().any(|it| !signalled.contains(it)) {
+        if moved != signalled && moved.iter().any(|it| !signalled.contains(it)) {
             self.send(BYPASSED).await?;
         }
         *signalled = moved.to_vec();

@@ -1,17 +1,19 @@
 //! The view of the state for gates, and for people who ask about repositories.
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
+use redlatch_link::text::cut_list;
 use redlatch_proto::v1;
-use redlatch_types::limits::FORGE_LEVEL;
+use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
 use redlatch_types::records::{CommitMarkerV1, GateReportV1, SovereignActionIntentV1};
-use redlatch_types::{Bytes, Canonical, Digest, Name};
+use redlatch_types::{Bytes, Canonical, Digest, Name, ResourceId};
 
-/// Most landings, drifts or unsettled pushes in one answer.
+/// Most landings, moved refs or unsettled pushes in one answer.
 const LISTED_MAX: usize = 64;
-/// Most heads in one answer, and most digests in one question.
+/// Most heads in one page, and most digests in one question.
 pub const REFS_MAX: usize = 4_096;
 
 /// What the gate of a repository has to do.
@@ -20,12 +22,22 @@ pub fn work(
     repository: &Name,
     request: &v1::GateWorkRequest,
 ) -> v1::GateWorkResponse {
+    let epoch = authority
+        .governance
+        .as_ref()
+        .map(|it| it.epoch.autonomy_epoch);
     let open = |is_wanted: fn(&SovereignActionIntentV1) -> bool| {
         let of_realm = open_effects(authority).filter(|(it, ..)| {
             is_wanted(it) && it.payload.resource().realm() == repository.as_str()
         });
         let mut effects: Vec<_> = of_realm.collect();
-        effects.sort_by_key(|(_, marker, _)| marker.marker);
+        // What a stop has left unclaimed must not keep later effects out of the list.
+        effects.sort_by_key(|(it, marker, is_claimed)| {
+            (
+                !is_claimed && Some(it.autonomy_epoch) != epoch,
+                marker.marker,
+            )
+        });
         let listed = effects.into_iter().take(LISTED_MAX);
         listed
             .map(|(_, marker, is_claimed)| v1::OpenLanding {
@@ -34,21 +46,10 @@ pub fn work(
             })
             .collect()
     };
-    let resources = authority
-        .resources
-        .values()
-        .take_while(|_| request.with_heads);
-    let heads = resources.filter_map(|it| {
-        let branch = it
-            .resource
-            .git_ref()
-            .filter(|it| it.repository == *repository && !authority.is_moving(it))?;
-        Some(v1::RefHead {
-            reference: branch.reference.to_string(),
-            head: it.head.clone()?.0,
-            store_version: it.store_version,
-        })
-    });
+    let (heads, next_heads) = match request.with_heads {
+        true => heads(authority, repository, &request.heads_after),
+        false => Default::default(),
+    };
     let needed = match request.stored.is_empty() {
         true => BTreeSet::new(),
         false => needed(authority, repository),
@@ -64,7 +65,8 @@ pub fn work(
         landings: open(|it| it.payload.land().is_some()),
         calls: open(|it| it.payload.call().is_some()),
         promotions: open(|it| it.promoted_manifest().is_some()),
-        heads: heads.take(REFS_MAX).collect(),
+        heads,
+        next_heads,
         unneeded: request
             .stored
             .iter()
@@ -79,6 +81,28 @@ pub fn work(
             .unwrap_or_default(),
         protection: protection.map(|it| it.to_canonical()).unwrap_or_default(),
     }
+}
+
+/// The page of heads after a resource. If the page is full, also returns the id of its last resource.
+fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::RefHead>, Vec<u8>) {
+    let after = after.try_into().map(|it| ResourceId(Digest(it)));
+    let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+    let resources = authority.resources.range((start, Bound::Unbounded));
+    let heads = resources.filter_map(|(id, it)| {
+        let branch = it
+            .resource
+            .git_ref()
+            .filter(|it| it.repository == *repository && !authority.is_moving(it))?;
+        let head = v1::RefHead {
+            reference: branch.reference.to_string(),
+            head: it.head.clone()?.0,
+            store_version: it.store_version,
+        };
+        Some((id, head))
+    });
+    let (ids, heads): (Vec<&ResourceId>, _) = heads.take(REFS_MAX).unzip();
+    let last = ids.get(REFS_MAX - 1);
+    (heads, last.map_or(Vec::new(), |it| it.0.0.to_vec()))
 }
 
 /// The committed effects that a gate can claim or has claimed, each with whether it has.
@@ -153,11 +177,13 @@ fn needed_by_landings<'a>(
     landings.flatten()
 }
 
-/// The landings that a gate has claimed and not reported, for people.
+/// The landings that a gate has claimed and not reported, the earliest first, for people.
 pub fn unsettled(authority: &Authority) -> Vec<String> {
     let claimed = open_effects(authority)
         .filter_map(|(it, marker, is_claimed)| is_claimed.then_some((it.payload.land()?, marker)));
-    let texts = claimed.map(|(land, marker)| {
+    let mut claimed = Vec::from_iter(claimed);
+    claimed.sort_by_key(|(_, marker)| marker.marker);
+    let texts = claimed.into_iter().map(|(land, marker)| {
         format!(
             "{} of {} may still move to {}: intent {}",
             land.resource.reference,
@@ -166,27 +192,34 @@ pub fn unsettled(authority: &Authority) -> Vec<String> {
             marker.intent_digest
         )
     });
-    texts.take(LISTED_MAX).collect()
+    cut_list(texts, LISTED_MAX)
 }
 
 /// What the gates have reported. A move is left out once the journal has another head, as after an adoption.
+/// The repositories share the places for moves, and each has at least two.
 pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
+    let with_moves = authority.gates.values().filter(|it| !it.moved.is_empty());
+    let places = (LISTED_MAX / with_moves.count().max(1)).max(2);
     let of_gate = |report: &GateReportV1| {
         let moved = report
             .moved
             .iter()
             .filter(|it| authority.head_of(&it.resource) == Some(&it.old));
         let moved = moved.map(|it| {
-            (
-                "moved",
-                format!(
-                    "{} has moved without its gate, from {} to {}",
-                    it.resource.reference,
-                    commit(&it.old),
-                    commit(&it.new)
-                ),
+            format!(
+                "{} has moved without its gate, from {} to {}",
+                it.resource.reference,
+                commit(&it.old),
+                commit(&it.new)
             )
         });
+        let mut moved = cut_list(moved, places);
+        if report.moved.len() >= MOVED_REFS_MAX {
+            moved.push(format!(
+                "more refs may have moved: a gate reports only the first {MOVED_REFS_MAX}"
+            ));
+        }
+        let moved = moved.into_iter().map(|text| ("moved", text));
         let others = [
             ("weakened", report.weakness.to_string()),
             ("unknown", report.unknown.to_string()),
@@ -201,7 +234,6 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
     };
     let mut drifts: Vec<_> = authority.gates.values().flat_map(of_gate).collect();
     drifts.sort_by_key(|it| it.kind == "unknown");
-    drifts.truncate(LISTED_MAX);
     drifts
 }
 

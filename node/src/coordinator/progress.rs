@@ -276,6 +276,12 @@ impl Progress {
 /// Adds a note, unless it repeats the last one.
 fn note_once(record: &mut DecisionRecord, note: &str) {
     if record.notes.len() < NOTES_MAX && record.notes.last().is_none_or(|last| last != note) {
+        let is_last = record.notes.len() + 1 == NOTES_MAX;
+        let note = if is_last {
+            "later notes are left out"
+        } else {
+            note
+        };
         record.notes.push(note.to_owned());
     }
 }

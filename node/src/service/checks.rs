@@ -46,10 +46,11 @@ pub(super) fn checks<E: Engine>(
         own.map(|it| listed(&state.authority, &dispatch, it))
             .collect()
     });
-    let results = results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
+    let (results, is_cut) =
+        results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
     Ok(v1::ChecksResponse {
         jobs,
-        is_cut: results.len() == RESULTS_MAX,
+        is_cut,
         results: results
             .into_iter()
             .map(|it| v1::CheckResult {
@@ -100,16 +101,13 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::Che
     }
 }
 
-/// The results of all tries of a candidate, oldest first.
+/// The results of the latest tries of a candidate, oldest first, and whether there are earlier ones.
 pub(super) fn results<E: Engine>(
     context: &NodeContext<E>,
     candidate: Digest,
-) -> Result<Vec<Reported>, StorageFault> {
+) -> Result<(Vec<Reported>, bool), StorageFault> {
     let key = |byte| IndexKey::CheckResult(candidate, Digest([byte; 32])).to_bytes();
-    let mut positions = context
-        .raft
-        .find_between(&key(0), &key(0xff), RESULTS_MAX)?;
-    positions.sort_unstable();
+    let (positions, is_cut) = latest(context, key, RESULTS_MAX)?;
     let mut results = Vec::new();
     for position in positions {
         let leaf = context.raft.leaf(position)?.unwrap_or_default();
@@ -122,7 +120,20 @@ pub(super) fn results<E: Engine>(
             });
         }
     }
-    Ok(results)
+    Ok((results, is_cut))
+}
+
+/// The positions of the latest `max` leaves from `key(0)` to `key(0xff)`, ascending, and whether there are earlier ones.
+/// The index is in the order of digests, so this reads all positions first.
+pub(super) fn latest<E: Engine>(
+    context: &NodeContext<E>,
+    key: impl Fn(u8) -> Vec<u8>,
+    max: usize,
+) -> Result<(Vec<u64>, bool), StorageFault> {
+    let mut positions = context.raft.find_between(&key(0), &key(0xff), usize::MAX)?;
+    positions.sort_unstable();
+    let latest = positions.split_off(positions.len().saturating_sub(max));
+    Ok((latest, !positions.is_empty()))
 }
 
 /// The next job of a runner.

@@ -42,14 +42,11 @@ fn of_candidate<E: Engine>(
     own: &IntentDigest,
 ) -> Result<Vec<String>, StorageFault> {
     let key = |byte| IndexKey::Candidate(candidate, IntentDigest(Digest([byte; 32]))).to_bytes();
-    let mut freezes = context
-        .raft
-        .find_between(&key(0), &key(0xff), INTENTS_MAX)?;
-    freezes.sort_unstable();
+    let (freezes, is_cut) = checks::latest(context, key, INTENTS_MAX)?;
     let mut notes = check_notes(context, candidate)?;
-    if freezes.len() == INTENTS_MAX {
+    if is_cut {
         notes.push(format!(
-            "earlier: this commit has at least {INTENTS_MAX} intents, and only so many are listed"
+            "earlier: this commit has more intents, and only the latest {INTENTS_MAX} are listed"
         ));
     }
     for position in freezes {
@@ -74,8 +71,9 @@ fn check_notes<E: Engine>(
     context: &NodeContext<E>,
     candidate: Digest,
 ) -> Result<Vec<String>, StorageFault> {
-    let results = checks::results(context, candidate)?;
+    let (results, is_cut) = checks::results(context, candidate)?;
     let last: BTreeMap<_, _> = results.iter().map(|it| (&it.receipt.gate_id, it)).collect();
+    let latest = if is_cut { "the latest " } else { "" };
     let note = |(name, last): (&Name, &checks::Reported)| {
         let tries = || results.iter().filter(|it| it.receipt.gate_id == *name);
         let failed = tries()
@@ -83,7 +81,7 @@ fn check_notes<E: Engine>(
             .count();
         let found = &last.receipt.verdict_and_findings;
         format!(
-            "check {name}: {} on {}; {failed} of {} tries failed; redlatch check log {}",
+            "check {name}: {} on {}; {failed} of {latest}{} tries failed; redlatch check log {}",
             found.verdict,
             last.runner,
             tries().count(),
@@ -121,7 +119,7 @@ fn end_of<E: Engine>(
     let decline = |byte| IndexKey::Decline(intent, Digest([byte; 32])).to_bytes();
     for position in context
         .raft
-        .find_between(&decline(0), &decline(0xff), INTENTS_MAX)?
+        .find_between(&decline(0), &decline(0xff), usize::MAX)?
     {
         if let Some(Event::DeclineRecorded(_, person, it)) = event(context, Some(position))? {
             parts.push(format!("declined by {person}: {}", it.reason));

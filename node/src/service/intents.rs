@@ -12,8 +12,11 @@ use tonic::Status;
 use super::NodeContext;
 use crate::view;
 
-/// The intents that are not over.
-pub(super) fn intents<E: Engine>(context: &NodeContext<E>) -> Result<v1::IntentsResponse, Status> {
+/// A page of the intents that are not over.
+pub(super) fn intents<E: Engine>(
+    context: &NodeContext<E>,
+    after: &[u8],
+) -> Result<v1::IntentsResponse, Status> {
     let records_approvals = context
         .raft
         .read(|state| state.authority.records_approvals());
@@ -21,9 +24,8 @@ pub(super) fn intents<E: Engine>(context: &NodeContext<E>) -> Result<v1::Intents
         let leader = context.raft.leader().and_then(|id| context.name_of(id));
         return Err(NoAnswer::not_leader(leader.as_deref()));
     }
-    let intents = context.raft.read(|state| {
+    Ok(context.raft.read(|state| {
         let support = context.support();
-        view::live_intents(&state.authority, |intent| support.kept_approvers(intent))
-    });
-    Ok(v1::IntentsResponse { intents })
+        view::intents_page(&state.authority, after, |it| support.kept_approvers(it))
+    }))
 }

@@ -228,9 +228,25 @@ pub fn pasted_id(text: &str) -> Option<String> {
     is_id.then(|| digits.to_ascii_lowercase())
 }
 
+/// At most `max` lines. If there are more, the last line counts those that are left out. Sort the lines first.
+pub fn cut_list(lines: impl IntoIterator<Item = String>, max: usize) -> Vec<String> {
+    let mut lines = Vec::from_iter(lines);
+    if lines.len() > max {
+        let left_out = lines.split_off(max.saturating_sub(1)).len();
+        lines.push(format!("and {left_out} more"));
+    }
+    lines
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cut_list_counts_what_it_leaves_out() {
+        let cut = |max| cut_list(["a", "b", "c"].map(str::to_owned), max).join(", ");
+        assert_eq!([cut(3), cut(2)], ["a, b, c", "a, and 2 more"]);
+    }
 
     #[test]
     fn reads_utf8_as_every_editor_saves_it() {

@@ -326,9 +326,24 @@ impl Nodes {
         nonce: Digest,
         deadline: Duration,
     ) -> Result<Signed<StatusV1>, CallError> {
+        self.fetch_status_about(None, history, nonce, deadline)
+            .await
+    }
+
+    /// Like [`Nodes::fetch_status_since`], about the scope and the effect of an intent.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn fetch_status_about(
+        &self,
+        intent: Option<IntentDigest>,
+        history: u64,
+        nonce: Digest,
+        deadline: Duration,
+    ) -> Result<Signed<StatusV1>, CallError> {
         let request = v1::StatusRequest {
             nonce: nonce.0.to_vec(),
-            intent_digest: None,
+            intent_digest: intent.map(|digest| digest.0.0.to_vec()),
         };
         let ask = async |client: &mut Client, it: Request<(v1::StatusRequest, u64)>| {
             let (metadata, extensions, (request, history)) = it.into_parts();
@@ -336,7 +351,7 @@ impl Nodes {
             refuse_earlier(history, client.status(request).await?)
         };
         let (peer, answer) = self.ask((request, history), deadline, ask).await?;
-        self.checked_status(peer, &answer.status, nonce, None)
+        self.checked_status(peer, &answer.status, nonce, intent)
     }
 
     fn checked_status(

@@ -114,6 +114,14 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
+/// The limit of an answer that leaves out `count` items. `None` if it is complete.
+pub(crate) fn not_listed(count: usize, noun: &str, hint: &str) -> Option<Limit> {
+    (count > 0).then(|| Limit {
+        kind: LimitKind::Truncated,
+        text: format!("{} not listed: {hint}", counted(count, noun)),
+    })
+}
+
 /// The first three items, and how many more there are.
 pub(crate) fn some_of<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     let mut items = items.into_iter();

@@ -4,12 +4,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use redlatch_proto::v1;
-use redlatch_types::records::{GitRef, LandPayload, Text};
+use redlatch_types::records::{GitRef, LandPayload, RedScope, Text};
 use redlatch_types::{Bytes, Digest};
 
 use crate::bench::{Bench, CommandResult, git_in, redlatch};
 use crate::cluster::NodeBehaviour;
-use crate::world::id;
+use crate::world::{Outbox, id};
 
 const MAIN: &str = "refs/heads/main";
 
@@ -104,7 +104,11 @@ async fn lands_two_commits_in_a_row() {
     assert_eq!(bench.head(MAIN), *c);
     let again = bench.redlatch_land(c, &[]);
     assert_eq!(again.code, 3, "{}", again.text);
-    again.refused("already the head of the branch");
+    let text = again.refused("unlandable_candidate: the commit is already the head of the branch");
+    assert!(
+        !text.contains("missing") && !text.contains("refs/redlatch"),
+        "{text}"
+    );
     bench
         .redlatch_land(b, &[])
         .refused("already contains the commit");
@@ -380,6 +384,25 @@ async fn resumes_an_interrupted_landing_by_its_intent() {
         .redlatch_land(b, &["--intent", &intent.to_string()])
         .ok();
     assert_eq!(bench.head(MAIN), *b);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stop_after_the_commit_ends_a_landing_whose_gate_is_down() {
+    let bench = Bench::new().await;
+    let [a, b, _] = bench.first_commits();
+    bench.push_candidate(b).ok();
+    let intent = bench.committed(MAIN, a, b).to_string();
+    let down = "#!/bin/sh\necho 'error: unavailable hold_line_missing' >&2; exit 1\n";
+    std::fs::write(bench.at("repo.git/hooks/pre-receive"), down).expect("written");
+    {
+        let world = &mut bench.cluster.lock().world;
+        let red = Outbox::new().red(world, &RedScope::Subject(id("agent")));
+        let latch = world.latch(red);
+        world.stop(latch);
+    }
+    let result = bench.redlatch_land(b, &["--intent", &intent]);
+    assert_eq!(result.code, 3, "{}", result.text);
+    result.refused("has not landed");
 }
 
 /// A push can move the branch although its answer is lost.

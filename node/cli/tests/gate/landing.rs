@@ -2,8 +2,13 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use redlatch_types::limits::MINUTE_MS;
-use redlatch_types::records::{RedScope, ScopeState};
+use redlatch_journal::Authority;
+use redlatch_journal::authority::Resource;
+use redlatch_model::gates;
+use redlatch_proto::v1;
+use redlatch_types::limits::{MINUTE_MS, MOVED_REFS_MAX};
+use redlatch_types::records::{GitRef, RedScope, ResourceRef, ScopeState, Text};
+use redlatch_types::{Bytes, Canonical, Name};
 
 use crate::bench::{Bench, CommandResult, git_command, redlatch};
 use crate::cluster::NodeBehaviour;
@@ -337,10 +342,54 @@ async fn reconcile_does_not_wait_for_a_call_that_the_build_of_the_nodes_lacks() 
     assert!(bench.reconcile().ok().contains("\"open\":0"));
 }
 
+/// The work of a gate if the journal has two pages of heads, none of which the repository has.
+fn many_heads(
+    authority: &Authority,
+    name: &Name,
+    asked: &v1::GateWorkRequest,
+) -> v1::GateWorkResponse {
+    let mut authority = authority.clone();
+    for number in 0..2 * gates::REFS_MAX {
+        let resource = ResourceRef::GitRef(GitRef {
+            repository: name.clone(),
+            reference: Text::lossy(&format!("refs/heads/b{number:04}")),
+        });
+        let state = Resource {
+            resource,
+            head: Some(Bytes(vec![1; 20])),
+            store_version: 1,
+            reserved_by: None,
+        };
+        authority.resources.insert(state.resource.id(), state);
+    }
+    let rules = &authority.governance.as_ref().expect("started").constitution;
+    v1::GateWorkResponse {
+        protection: rules.protection_of(name).to_canonical(),
+        ..gates::work(&authority, name, asked)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn compares_every_page_of_heads_and_the_only_page_of_an_earlier_build() {
+    let bench = Bench::new().await;
+    let others = |pages| format!("and {} more", pages * gates::REFS_MAX - MOVED_REFS_MAX + 1);
+    bench.cluster.lock().gate_work = Some(many_heads);
+    let shown = bench.reconcile().ok();
+    assert!(
+        shown.contains("b0000, refs/heads/b0001") && shown.contains(&others(2)),
+        "{shown}"
+    );
+    bench.cluster.lock().gate_work = Some(|authority, name, asked| v1::GateWorkResponse {
+        next_heads: Vec::new(),
+        ..many_heads(authority, name, asked)
+    });
+    assert!(bench.reconcile().ok().contains(&others(1)));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gate_that_has_lost_a_claim_reports_only_a_landing_that_the_ref_shows() {
     let bench = Bench::new().await;
-    bench.cluster.lock().gate_work = Some(redlatch_model::gates::work);
+    bench.cluster.lock().gate_work = Some(gates::work);
     let [a, b, _] = bench.first_commits();
     let intent = bench.committed(MAIN, a, b);
     bench.land_with_paused_git((intent, b, MAIN), || {

@@ -29,6 +29,9 @@ pub struct Submitted {
 pub struct LiveIntents {
     /// The latest freeze first.
     pub intents: Vec<LiveIntent>,
+    /// Whether older intents may be missing, because a node of an earlier build has answered.
+    #[serde(default)]
+    pub is_cut: bool,
 }
 
 /// An intent that is not over.

@@ -329,6 +329,7 @@ impl Cause {
         let refusal = refusal.map_or_else(|| self.code.clone(), |it| it.to_string());
         let text = match self.what.as_str() {
             "" => format!("refused: {refusal}"),
+            ALREADY_LANDED => format!("refused: {}: {ALREADY_LANDED}", self.code),
             what => format!("refused: {refusal} Cause: {what}."),
         };
         Failure {

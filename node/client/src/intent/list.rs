@@ -2,6 +2,7 @@
 //!
 //! One node reports them, and nothing proves them. `redlatch approve` proves an intent before a person decides.
 
+use redlatch_model::view::INTENTS_MAX;
 use redlatch_proto::v1;
 use redlatch_types::records::{AuthorityVariant, OrganismKind};
 use redlatch_types::time::rfc3339;
@@ -18,11 +19,15 @@ impl Client {
     /// [`Failure`] if no node answers.
     pub async fn intents(&self) -> Result<Answered<LiveIntents>, Failure> {
         let client = &self.for_call().await?;
-        let listed = client.ask(async |left| client.nodes.intents(left).await);
-        let intents: Vec<_> = listed.await?.intents.into_iter().map(live_intent).collect();
+        let listed = client.ask(async |left| client.nodes.all_intents(left).await);
+        let (intents, last_page) = listed.await?;
+        let intents: Vec<_> = intents.into_iter().map(live_intent).collect();
         let next = next_step(&intents, client.genesis.kind);
         Ok(Answered {
-            answer: LiveIntents { intents },
+            answer: LiveIntents {
+                intents,
+                is_cut: last_page >= INTENTS_MAX,
+            },
             next,
         })
     }

@@ -26,7 +26,7 @@ pub(super) enum IntentOutcome {
     Withdrawn(String),
     /// Persons declined the intent. Says who was last, and why.
     Declined(String),
-    /// A change to the organism has ended the intent while it waited.
+    /// A new epoch has ended the intent before its effect.
     Voided,
     /// The intent, or the decision on it, has expired.
     Expired,
@@ -159,6 +159,9 @@ impl IntentOutcome {
             },
             IntentOutcome::Refused(refusal) => why(*refusal),
             IntentOutcome::Withdrawn(reason) | IntentOutcome::Declined(reason) => reason.clone(),
+            IntentOutcome::Voided if intent.action.is_external() => {
+                "a change or a stop of the organism came first: it was not carried out".to_owned()
+            }
             IntentOutcome::Voided => {
                 "another change to the organism came into force while it waited".to_owned()
             }
@@ -212,12 +215,6 @@ impl IntentOutcome {
         let hint = |refusal: Refusal| Cause::of_refusal(refusal).hint().map(str::to_owned);
         let cause_hint = cause.and_then(Cause::hint);
         let by_persons = intent.required_authority_variant == AuthorityVariant::Human;
-        // A stop or a new epoch also voids an effect that is not claimed yet.
-        let void = facts
-            .surroundings
-            .as_ref()
-            .and_then(|it| it.void_reason(intent));
-        let void = void.filter(|it| *it != Refusal::StaleHead);
         match self {
             IntentOutcome::Undecided if by_persons && cause.is_none() => {
                 let approve = format!("redlatch approve {digest}");
@@ -229,9 +226,6 @@ impl IntentOutcome {
             IntentOutcome::Withdrawn(reason) => {
                 let known = hint_in(reason).or(cause_hint).map(str::to_owned);
                 known.or_else(|| refusal_in(reason).and_then(hint))
-            }
-            IntentOutcome::Committed(_) if void.is_some() && intent.action.is_external() => {
-                void.and_then(hint)
             }
             IntentOutcome::Declined(_) => Some(AFTER_DECLINE.to_owned()),
             IntentOutcome::Voided => hint(Refusal::EpochFenced),

@@ -25,7 +25,7 @@ use redlatch_types::{Canonical, IntentDigest, Refusal};
 
 use super::cause::{Cause, NODE_TIMEOUT, Observation, Prospect, Surroundings, UNDECIDED_STAGE};
 use super::outcome::{self, IntentOutcome};
-use super::votes;
+use super::{stopped, votes};
 use crate::answer::{Advice, Decimal, Decision, IntentLeaf, IntentReport, Leaf, Sentinel};
 use crate::client::Client;
 use crate::describe;
@@ -54,6 +54,8 @@ pub(super) struct IntentFacts {
     pub(super) surroundings: Option<Surroundings>,
     /// How many approvals, from how many failure domains, the verifiers' decision needs.
     floors: Option<Floors>,
+    /// Why the committed effect can never be claimed.
+    claim_refusal: Option<Refusal>,
     /// State time in milliseconds.
     now: u64,
 }
@@ -128,7 +130,14 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
             .hint("redlatch journal tail lists the latest intents"));
     };
     let surroundings = Surroundings::fetch(client, &intent, NODE_TIMEOUT).await;
+    let claim_refusal = match steps.last().map(|it| &it.event) {
+        Some(Event::Committed(_)) if intent.action.is_external() => {
+            stopped::fetch_claim_refusal(client, digest, intent.autonomy_epoch).await
+        }
+        _ => None,
+    };
     Ok(IntentFacts {
+        claim_refusal,
         kind: client.genesis.kind,
         digest,
         progress: fetch_progress(client, digest).await,
@@ -230,7 +239,11 @@ fn report(facts: &IntentFacts) -> IntentReport {
     let intent_outcome = last.map_or(IntentOutcome::Undecided, |last| {
         let final_cause = cause.as_ref().filter(|it| it.prospect != Prospect::Waiting);
         let final_refusal = final_cause.and_then(Cause::refusal);
-        IntentOutcome::of(last, rollback, intent, final_refusal, facts.now)
+        match facts.claim_refusal {
+            Some(Refusal::EpochFenced) => IntentOutcome::Voided,
+            Some(_) => IntentOutcome::Withheld,
+            None => IntentOutcome::of(last, rollback, intent, final_refusal, facts.now),
+        }
     });
     // From PREPARE on, refusals of earlier attempts no longer matter.
     let is_waiting = intent_outcome == IntentOutcome::Authorized;

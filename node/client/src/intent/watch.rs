@@ -21,6 +21,7 @@ use crate::client::request::Request;
 use crate::client::{Client, Signer, Stamp};
 use crate::failure::{Failure, refused};
 use crate::intent::cause::{Cause, Observation, Prospect, Surroundings};
+use crate::intent::stopped::fetch_claim_refusal;
 use crate::progress::{Progress, Step};
 use crate::tail::Tail;
 
@@ -250,6 +251,23 @@ impl<'a> Watch<'a> {
             cause.prospect = Prospect::Waiting;
         }
         Some(cause)
+    }
+
+    /// Checks that the committed effect is claimed or can still be claimed.
+    ///
+    /// # Errors
+    /// [`Failure`] if a stop or a new epoch came between COMMIT and claim.
+    pub(crate) async fn check_claimable(&self) -> Result<(), Failure> {
+        let epoch = self.record.autonomy_epoch;
+        let Some(refusal) = fetch_claim_refusal(self.client, self.intent, epoch).await else {
+            return Ok(());
+        };
+        let mut failure = Cause::of_refusal(refusal).failure();
+        failure.text += " The commit has not landed.";
+        if let Some(stops) = self.client.describe_stops().await {
+            failure.text += &format!(" ({stops})");
+        }
+        Err(failure)
     }
 
     /// Reads leaves until the gate reports the effect. Returns `None` after `wait`.

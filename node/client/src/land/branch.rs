@@ -4,7 +4,7 @@ use redlatch_gate::push::{BRANCHES, is_like_an_id};
 use redlatch_link::exit::ExitCode;
 use redlatch_proto::v1;
 use redlatch_types::Refusal;
-use redlatch_types::records::{GitRef, TAGS, Text};
+use redlatch_types::records::{GitRef, LandPayload, TAGS, Text};
 
 use super::Plan;
 use crate::client::Client;
@@ -102,18 +102,26 @@ fn hex_or_nothing(id: &[u8]) -> String {
     }
 }
 
+/// Checks that there is something to land.
+///
+/// # Errors
+/// [`Failure`] if the commit is the head of the branch.
+pub(super) fn check_moves(land: &LandPayload) -> Result<(), Failure> {
+    match land.old == land.new {
+        true => Err(Cause::over(Refusal::UnlandableCandidate, ALREADY_LANDED).failure()),
+        false => Ok(()),
+    }
+}
+
 /// Checks that the landing moves the branch forward.
 ///
 /// # Errors
-/// [`Failure`] if the branch has the commit already, or if the commit is not based on its head.
+/// [`Failure`] if the branch contains the commit already, or if the commit is not based on its head.
 pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
     let (git, commit) = (&plan.git, &plan.commit);
     let Some(head) = ObjectId::parse(&hex::encode(&plan.land.old.0), plan.format) else {
         return Ok(());
     };
-    if head == *commit {
-        return Err(Cause::over(Refusal::UnlandableCandidate, ALREADY_LANDED).failure());
-    }
     if plan.land.resource.is_tag() {
         return Err(Cause::over(
             Refusal::UnlandableCandidate,

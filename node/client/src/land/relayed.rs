@@ -23,6 +23,8 @@ use crate::{escape, push, status};
 
 /// Pause between two questions about the outcome.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Pause between two questions whether a stop has come.
+const STOP_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between two questions about the relay's trouble.
 const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -141,15 +143,17 @@ pub(super) async fn outcome(
     wait: Duration,
 ) -> Result<(u64, OutcomeKind), Failure> {
     let (started, intent) = (Monotonic::now(), watch.intent());
-    let (mut asked, mut told) = (started, BTreeSet::new());
+    let (mut asked, mut checked, mut told) = (started, started, BTreeSet::new());
     while started.elapsed() < wait {
         client.restart_deadline();
+        if checked.elapsed() > STOP_INTERVAL {
+            watch.check_claimable().await?;
+            checked = Monotonic::now();
+        }
         if asked.elapsed() > TROUBLE_INTERVAL {
             asked = Monotonic::now();
-            let drifts = status::of_nodes(client)
-                .await
-                .map(|it| it.drifts)
-                .unwrap_or_default();
+            let status = status::of_nodes(client).await;
+            let drifts = status.map(|it| it.drifts).unwrap_or_default();
             let own = drifts
                 .iter()
                 .filter(|it| it.repository == plan.land.resource.repository.as_str());
@@ -192,6 +196,7 @@ pub(super) async fn outcome(
             _ => world::sleep(POLL_INTERVAL).await,
         }
     }
+    watch.check_claimable().await?;
     let text = format!(
         "indeterminate: intent {intent} is committed, and the relay has not reported an outcome yet"
     );

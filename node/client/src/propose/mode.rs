@@ -76,10 +76,10 @@ pub(super) async fn report_delays(client: &Client, payload: &ActionPayload, in_f
     }
     let live = client
         .nodes
-        .intents(client.left())
+        .all_intents(client.left())
         .await
         .unwrap_or_default()
-        .intents;
+        .0;
     if live
         .iter()
         .any(|it| it.action == ActionClass::ModeActivate.word() && it.stage == "committed")

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use redlatch_link::text::cut_list;
 use redlatch_types::records::{ConstitutionV1, GitRef, LandPayload, ProtectionV1, Text};
 use redlatch_types::{Bytes, Digest, Name};
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@ use crate::progress::Reporter;
 use crate::{escape, push};
 
 /// Most commits that an adoption lists in each direction.
-const COMMITS_MAX: &str = "--max-count=100";
+const COMMITS_MAX: usize = 100;
 
 /// Which refs of a repository are protected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -166,19 +167,14 @@ impl Adoption {
             let range = from
                 .as_ref()
                 .map_or(to.to_string(), |from| format!("{from}..{to}"));
-            let listed = git.run(&[
-                "log",
-                COMMITS_MAX,
-                "--no-show-signature",
-                "--format=%h %an: %s",
-                &range,
-            ]);
+            let listed = git.run(&["log", "--no-show-signature", "--format=%h %an: %s", &range]);
             let listed =
                 listed.unwrap_or_else(|_| b"commits that this clone does not have".to_vec());
-            for line in String::from_utf8_lossy(&listed).lines() {
+            let listed = String::from_utf8_lossy(&listed);
+            for line in cut_list(listed.lines().map(escape::line), COMMITS_MAX) {
                 client
                     .reporter()
-                    .notice(format!("the adoption {what} {}", escape::line(line)));
+                    .notice(format!("the adoption {what} {line}"));
             }
         }
         Ok(LandPayload {

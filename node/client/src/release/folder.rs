@@ -33,13 +33,11 @@ const MANIFEST: &str = "manifest.json";
 const FILES: &str = "files";
 const RECEIPTS: &str = "receipts";
 const RECEIPT_ENDING: &str = "tlog-proof";
-/// Most entries that are read of a folder. A release has fewer.
-const ENTRIES_MAX: usize = 256;
 
 /// The entries of a folder, ascending. A missing folder has none.
 fn entries(folder: &Path) -> Vec<PathBuf> {
     let listed = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut paths = Vec::from_iter(listed.take(ENTRIES_MAX).map(|it| it.path()));
+    let mut paths = Vec::from_iter(listed.map(|it| it.path()));
     paths.sort();
     paths
 }

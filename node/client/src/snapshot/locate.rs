@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use redlatch_link::exit::ExitCode;
+use redlatch_link::text::cut_list;
 use redlatch_tiles::TileFolder;
 
 use crate::failure::Failure;
@@ -49,8 +50,7 @@ fn folder_hint(path: &Path) -> String {
             .to_owned();
     }
     let found = journals_below(path);
-    let named = found.iter().take(NAMED_MAX);
-    let named: Vec<String> = named.map(|it| it.display().to_string()).collect();
+    let named = cut_list(found.iter().map(|it| it.display().to_string()), NAMED_MAX);
     match found.first().and_then(|it| it.parent()) {
         Some(parent) => format!(
             "name one of the backups in it: {}. To compare them: redlatch snapshot list {}",

@@ -1,5 +1,6 @@
 //! Hints about what ends soon or is not finished: grants, admissions and joinings.
 
+use redlatch_link::text::cut_list;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::Seat;
 use redlatch_types::time::rfc3339;
@@ -25,21 +26,22 @@ pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
             &it.subject_id,
             format!("redlatch propose grant renew {}{files}", it.id()),
         );
-        format!(
+        let hint = format!(
             "a grant of {name} runs out: {left} actions are left, until {end}. Renew it: {renew}"
-        )
+        );
+        (it.expires_at, hint)
     });
-    let mut hints: Vec<String> = renewals.take(HINTS_MAX).collect();
+    let mut hints = earliest(renewals);
     let is_lowered = rules
         .grants
         .iter()
         .any(|(it, _)| it.restorable_tier_optional.is_some());
     if is_lowered && rules.grounds.is_empty() {
-        hints.push(format!(
-            "a reset has lowered grants. Restore them: redlatch propose grant restore{files}"
-        ));
+        hints.push(
+            "a reset has lowered grants. Restore them: redlatch propose grant restore".to_owned(),
+        );
     }
-    hints.extend(admissions(rules, now).take(HINTS_MAX));
+    hints.extend(earliest(admissions(rules, now)));
     let learners = rules
         .roster
         .nodes
@@ -49,7 +51,14 @@ pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
     hints
 }
 
-fn admissions(rules: &InForce, now: u64) -> impl Iterator<Item = String> {
+/// The hints with the earliest ends.
+fn earliest(hints: impl Iterator<Item = (u64, String)>) -> Vec<String> {
+    let mut hints = Vec::from_iter(hints);
+    hints.sort();
+    cut_list(hints.into_iter().map(|(_, hint)| hint), HINTS_MAX)
+}
+
+fn admissions(rules: &InForce, now: u64) -> impl Iterator<Item = (u64, String)> {
     let subjects = rules
         .subjects
         .iter()
@@ -65,8 +74,25 @@ fn admissions(rules: &InForce, now: u64) -> impl Iterator<Item = String> {
         .verifiers
         .iter()
         .map(|it| (it.verifier_id.as_str(), &it.admission_optional));
-    nodes.chain(verifiers).chain(subjects).filter_map(move |(name, admission)| {
-let end = admission.as_ref()?.expires_at;
-(end.saturating_sub(now) <= ADMISSION_WARNING_MS).then(|| format!("the admission of {name} ends at {}. Renew it: redlatch admit {name}.enrol --renew", rfc3339(end)))
-})
+    let parties = nodes.chain(verifiers).chain(subjects);
+    parties.filter_map(move |(name, admission)| {
+        let end = admission.as_ref()?.expires_at;
+        let renew = format!("redlatch admit {name}.enrol --renew");
+        let hint = format!(
+            "the admission of {name} ends at {}. Renew it: {renew}",
+            rfc3339(end)
+        );
+        (end.saturating_sub(now) <= ADMISSION_WARNING_MS).then_some((end, hint))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_the_earliest_ends_and_counts_the_others() {
+        let hints = earliest((0..12).rev().map(|end| (end, end.to_string())));
+        assert_eq!(hints.join(" "), "0 1 2 3 4 5 6 7 8 and 3 more");
+    }
 }

@@ -90,7 +90,7 @@ async fn parts(context: &ConsoleContext) -> Markup {
             (missions::unknown(&view))
             @if mine.is_empty() { p.empty { (nothing_waits(context, &view)) } }
             @if view.intents.len() >= INTENTS_MAX {
-                p.warning { "Only the latest " (INTENTS_MAX) " intents are shown. Older ones may wait too." }
+                p.warning { "Only the latest " (INTENTS_MAX) " intents are shown. Older ones may wait too: " code { "redlatch intent list" } " has all." }
             }
             @for (heading, rows) in [(own, mine), ("Waits for other persons", of_others), ("Under way", under_way)] {
                 @if !rows.is_empty() { h2 { (heading) } ul.rows { @for row in rows { (row) } } }

@@ -398,6 +398,9 @@ impl Record {
                     },
                 )
             }
+            _ if hints("nothing to land") => {
+                Next::say("The branch has the commit already. There is nothing to land.")
+            }
             Some(Refusal::CheckMissing) => again(
                 "A check has failed, and check_log has more of its log. Repair it, commit, and land again.",
                 Land {

@@ -442,7 +442,10 @@ async fn observe_rules(
         })
         .collect();
     branches.sort_by_key(|it| (it.starts_with(FENCES), it.len()));
-    let unknown = "the relay may not read the rules of the forge; it sees only whether a branch is marked as protected".to_owned();
+    let mut unknown = "the relay may not read the rules of the forge; it sees only whether a branch is marked as protected".to_owned();
+    if branches.len() > MARKED_MAX {
+        unknown += &format!(", and asks only about the {MARKED_MAX} shortest names");
+    }
     for branch in branches.into_iter().take(MARKED_MAX) {
         if api
             .get(&format!("{folder}/{}", encoded(&branch[BRANCHES.len()..])))

@@ -10,6 +10,7 @@ use redlatch_client::answer::{CheckTry, EventView, IntentReport};
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, ClientConfig, Failure, escape};
+use redlatch_link::text::cut_list;
 use redlatch_link::world::Monotonic;
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
@@ -41,11 +42,13 @@ struct Attempt {
     transaction: Option<TransactionId>,
     /// Why the relay has given it up.
     reason: Option<String>,
+    /// Whether the relay can no longer claim it.
+    is_void: bool,
 }
 
 /// A pull request.
 struct Followed {
-    /// The committed attempts and those for its last head, the latest last.
+    /// The committed attempts and those for its last head, the latest last. Never empty.
     attempts: Vec<Attempt>,
     since: Monotonic,
     /// The text that the forge has.
@@ -161,6 +164,7 @@ impl Requests {
             intent,
             transaction: None,
             reason: None,
+            is_void: false,
         });
         self.followed.insert(
             number,
@@ -220,23 +224,34 @@ async fn open(config: &Path, position: Option<u64>) -> Result<(Client, Tail), Fa
 }
 
 impl Attempt {
-    /// Whether it is committed, and not given up.
+    /// Whether it is committed, and neither given up nor void.
     fn is_landing(&self) -> bool {
-        self.transaction.is_some() && self.reason.is_none()
+        self.transaction.is_some() && self.reason.is_none() && !self.is_void
     }
 }
 
 impl Followed {
+    /// The index of the attempt that the request shows, and what has become of its intent.
+    async fn current(&mut self, client: &Client) -> Result<(usize, Option<IntentReport>), Failure> {
+        loop {
+            // An agent that retries after a timeout is refused, while its first attempt lands.
+            let landing = self.attempts.iter().rposition(Attempt::is_landing);
+            let index = landing.unwrap_or(self.attempts.len() - 1);
+            let attempt = &mut self.attempts[index];
+            let Some(intent) = attempt.intent else {
+                return Ok((index, None));
+            };
+            let report = client.intent(intent).await?;
+            attempt.is_void = ["withheld", "voided", "lapsed"].contains(&report.state.as_str());
+            if landing.is_none() || !attempt.is_void {
+                return Ok((index, Some(report)));
+            }
+        }
+    }
+
     async fn update(&mut self, client: &Client, api: &Api) -> Result<(), Failure> {
-        // An agent that retries after a timeout is refused, while its first attempt lands.
-        let Some(attempt) = self
-            .attempts
-            .iter()
-            .rfind(|it| it.is_landing())
-            .or(self.attempts.last())
-        else {
-            return Ok(());
-        };
+        let (index, report) = self.current(client).await?;
+        let attempt = &self.attempts[index];
         let (commit, number) = (hex::encode(&attempt.land.new.0), attempt.request.number);
         let of = CheckedCommit {
             commit: commit.clone(),
@@ -245,10 +260,6 @@ impl Followed {
             source: "/".into(),
         };
         let tries = client.checks(&of).await?.tries;
-        let report = match attempt.intent {
-            Some(intent) => Some(client.intent(intent).await?),
-            None => None,
-        };
         let (state, headline) = state(&tries, report.as_ref());
         let text = comment(headline, attempt, &tries, report.as_ref());
         if text != self.shown {
@@ -305,6 +316,7 @@ fn state(tries: &[CheckTry], report: Option<&IntentReport>) -> (CommitState, &'s
         Some("authorized" | "prepared" | "committed" | "claimed") => {
             (CommitState::Pending, "Decided. The relay lands it.")
         }
+        Some("withheld") => (CommitState::Failure, "Not landed: a stop came first."),
         Some("done") => (CommitState::Success, "Landed."),
         Some("being_undone") => (CommitState::Pending, "A stop undoes this landing."),
         Some("undone") => (CommitState::Failure, "A stop has undone this landing."),
@@ -390,13 +402,13 @@ fn comment(
 
 fn block(lines: &[String]) -> String {
     let line = |it: &String| {
-        escape::line(it.trim_end())
-            .replace('`', "'")
-            .chars()
-            .take(LINE_CHARS_MAX)
-            .collect::<String>()
+        let line = escape::line(it.trim_end()).replace('`', "'");
+        match line.char_indices().nth(LINE_CHARS_MAX) {
+            Some((end, _)) => format!("{}…", &line[..end]),
+            None => line,
+        }
     };
-    let lines: Vec<String> = lines.iter().take(LINES_MAX).map(line).collect();
+    let lines = cut_list(lines.iter().map(line), LINES_MAX);
     format!("```text\n{}\n```", lines.join("\n"))
 }
 
@@ -412,5 +424,11 @@ mod tests {
             (3, 6),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_long_comment_says_what_it_leaves_out() {
+        let text = block(&vec!["x".repeat(LINE_CHARS_MAX + 1); LINES_MAX + 1]);
+        assert!(text.ends_with("x…\nand 2 more\n```"), "{text}");
     }
 }

@@ -2,7 +2,7 @@
 
 use redlatch_client::Failure;
 use redlatch_client::mission::Delegation;
-use redlatch_link::text::without_byte_order_mark;
+use redlatch_link::text::{cut_list, without_byte_order_mark};
 use redlatch_types::records::{BoundedText, DebriefV1, LongText, ReviewV1, Text};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -63,11 +63,9 @@ fn summary(text: &str) -> LongText {
 }
 
 fn texts(all: &[String], max: usize) -> Vec<Text> {
-    let texts = all.iter().map(|it| Text::lossy(it));
-    texts
-        .filter(|it| !it.as_str().trim().is_empty())
-        .take(max)
-        .collect()
+    let texts = all.iter().map(|it| Text::lossy(it).to_string());
+    let texts = cut_list(texts.filter(|it| !it.trim().is_empty()), max);
+    texts.iter().map(|it| Text::lossy(it)).collect()
 }
 
 impl WorkReply {
@@ -198,5 +196,6 @@ mod tests {
         };
         reply.fill(&mut debrief).expect("valid");
         assert!(debrief.to_canonical().len() < MISSION_BYTES_MAX - 1_024);
+        assert_eq!(debrief.notes[NOTES_MAX - 1].as_str(), "and 89 more");
     }
 }

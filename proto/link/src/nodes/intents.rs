@@ -5,15 +5,46 @@ use std::time::Duration;
 use redlatch_proto::v1;
 
 use super::{CallError, Client, Nodes};
+use crate::world::Monotonic;
 
 impl Nodes {
-    /// Returns the intents that are not over, the latest first, unproven. The node that answers may be behind.
+    /// Returns the first page of the intents that are not over, the latest first, unproven. The node that answers may be behind.
     ///
     /// # Errors
     /// [`CallError`].
     pub async fn intents(&self, time_left: Duration) -> Result<v1::IntentsResponse, CallError> {
+        self.intents_after(Vec::new(), time_left).await
+    }
+
+    /// Returns all pages of [`Nodes::intents`], and the length of the last page. If that page is full, a node of an
+    /// earlier build has cut the list.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn all_intents(
+        &self,
+        time_left: Duration,
+    ) -> Result<(Vec<v1::LiveIntent>, usize), CallError> {
+        let (started, mut all, mut after) = (Monotonic::now(), Vec::new(), Vec::new());
+        loop {
+            let left = time_left.saturating_sub(started.elapsed());
+            let page = self.intents_after(after, left).await?;
+            let length = page.intents.len();
+            all.extend(page.intents);
+            if page.next.is_empty() {
+                return Ok((all, length));
+            }
+            after = page.next;
+        }
+    }
+
+    async fn intents_after(
+        &self,
+        after: Vec<u8>,
+        time_left: Duration,
+    ) -> Result<v1::IntentsResponse, CallError> {
         let ask = async |client: &mut Client, it| client.intents(it).await;
-        let request = v1::IntentsRequest {};
+        let request = v1::IntentsRequest { after };
         Ok(self.ask(request, time_left, ask).await?.1)
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use redlatch_brain_model::{Answer, Context, Hit, HitKind, Limit, LimitKind, Lines, Verdict};
 
 use crate::error::Error;
-use crate::view::{Place, View, bounded, counted, lines_of, some_of};
+use crate::view::{Place, View, bounded, counted, lines_of, not_listed, some_of};
 
 const ANCHORS_MAX: usize = 32;
 /// The most places that one anchor stands for.
@@ -57,7 +57,7 @@ impl View<'_> {
             budget,
             listed: BTreeSet::new(),
         };
-        let (mut places, mut unknown) = (Vec::new(), Vec::new());
+        let (mut places, mut unknown, mut left_out) = (Vec::new(), Vec::new(), 0);
         for spec in &request.anchors {
             let mut found = self.places(spec)?;
             found.retain(|it| self.snapshot.files()[it.file].outcome.is_read());
@@ -72,6 +72,7 @@ impl View<'_> {
                     format!("{spec} is ambiguous: name it as PATH:SYMBOL"),
                 );
             }
+            left_out += found.len().saturating_sub(PLACES_MAX);
             places.extend(found.into_iter().take(PLACES_MAX));
         }
         for (at, place) in places.iter().enumerate() {
@@ -81,11 +82,16 @@ impl View<'_> {
             self.add_source(place, allowed, &mut packing)?;
         }
         for place in &places {
-            self.neighbours(place)?
-                .into_iter()
-                .for_each(|hit| packing.add(hit));
+            let (hits, others) = self.neighbours(place)?;
+            hits.into_iter().for_each(|hit| packing.add(hit));
+            left_out += others;
         }
         let mut answer = packing.answer;
+        answer.limits.extend(not_listed(
+            left_out,
+            "related place",
+            "impact lists the users",
+        ));
         if !answer.omitted.is_empty() {
             answer.limits.push(Limit {
                 kind: LimitKind::Truncated,
@@ -144,8 +150,8 @@ impl View<'_> {
         Ok(())
     }
 
-    /// Definitions that a place uses, its users, and its tests. Each has its signature.
-    fn neighbours(&self, place: &Place) -> Result<Vec<Hit>, Error> {
+    /// Definitions that a place uses, its users, and its tests. Each has its signature. Also counts those left out.
+    fn neighbours(&self, place: &Place) -> Result<(Vec<Hit>, usize), Error> {
         let references = self.snapshot.extraction(place.file)?.references;
         let used = references.iter().filter(|it| {
             place
@@ -174,7 +180,7 @@ impl View<'_> {
         // A long name is less often a coincidence.
         definitions.sort_by_key(|it| Reverse(it.1.name.len()));
         definitions.dedup_by(|a, b| a.1.name == b.1.name);
-        let mut hits = Vec::new();
+        let (mut hits, defined) = (Vec::new(), definitions.len());
         for (file, symbol) in definitions.into_iter().take(NEIGHBOURS_MAX) {
             let hit = self.hit(
                 HitKind::Dependency,
@@ -206,6 +212,7 @@ impl View<'_> {
                 ..self.reached_hit(user)?
             });
         }
-        Ok(hits)
+        let left_out = defined + users.len() - hits.len();
+        Ok((hits, left_out))
     }
 }

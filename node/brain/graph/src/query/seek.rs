@@ -8,7 +8,7 @@ use redlatch_brain_model::{
 use super::rank::{Evidence, Name, ONE, Weights};
 use crate::error::Error;
 use crate::snapshot::FileId;
-use crate::view::{Place, View, bounded, check_question, some_of};
+use crate::view::{Place, View, bounded, check_question, not_listed, some_of};
 use crate::words;
 
 /// The verdict looks at this many files, and `north` lists them.
@@ -49,6 +49,12 @@ impl View<'_> {
             });
         }
         if verdict != Verdict::Abstain {
+            let left_out = ranked.len().saturating_sub(limit);
+            answer.limits.extend(not_listed(
+                left_out,
+                "weaker hit",
+                "seek with a higher limit",
+            ));
             for (file, score) in ranked.into_iter().take(limit) {
                 answer.hits.push(Hit {
                     score,

@@ -124,6 +124,17 @@ fn seek_acts_on_a_name_with_one_definition_in_any_spelling_and_on_a_path() {
 }
 
 #[test]
+fn seek_says_when_it_lists_only_the_best_hits() {
+    let project = shop();
+    let (words, limit) = ("add_tax".to_owned(), Some(1));
+    let best = project
+        .view(&project.snapshot())
+        .seek(&Seek { words, limit });
+    assert!(has_limit(&best.unwrap(), LimitKind::Truncated));
+    assert!(!has_limit(&seek(&project, "add_tax"), LimitKind::Truncated));
+}
+
+#[test]
 fn seek_finds_stems_sections_and_the_words_of_earlier_commits() {
     let project = shop();
     let first = |words| {

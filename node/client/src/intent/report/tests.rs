@@ -1,6 +1,7 @@
 //! Tests of `intent show` on intents that the real journal code has taken to each outcome.
 
 use redlatch_kit::*;
+use redlatch_model::view::{self, StatusQuery};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::*;
@@ -52,10 +53,18 @@ fn facts(world: &World, digest: IntentDigest, progress: v1::ProgressResponse) ->
         Event::Frozen(of, _, intent, _) if *of == digest => Some((**intent).clone()),
         _ => None,
     });
+    let query = StatusQuery {
+        nonce: Digest::ZERO,
+        intent: Some(digest),
+    };
+    let status = view::status(&world.state.authority, 0, NodeId(1), query, &[]).expect("a status");
+    let intent = frozen.expect("the intent must be frozen");
     IntentFacts {
+        claim_refusal: stopped::claim_refusal(&status, intent.autonomy_epoch)
+            .filter(|_| intent.action.is_external()),
         kind: OrganismKind::Development,
         digest,
-        intent: frozen.expect("the intent must be frozen"),
+        intent,
         steps: steps.collect(),
         progress,
         surroundings: None,
@@ -122,6 +131,28 @@ fn shows_every_state_of_a_landing() {
     assert!(answer.decision.proven && answer.next.is_none() && answer.missing.is_empty());
     assert_eq!(answer.decision.sentinel.verdict.as_deref(), Some("GREEN"));
     assert_eq!(answer.decision.signers, ["va", "vb", "vc"]);
+}
+
+#[test]
+fn a_stop_ends_a_committed_landing_unless_it_is_claimed() {
+    for (stopped, is_claimed, expected) in [
+        ("agent", false, ["withheld", "withheld"]),
+        ("other", false, ["committed", "voided"]),
+        ("agent", true, ["claimed", "claimed"]),
+    ] {
+        let mut world = World::new();
+        let digest = world.freeze_landing(MAIN, NO_HEAD, NEW_HEAD);
+        let (transaction, marker) = world.commit(digest);
+        if is_claimed {
+            world.ok(world.claim(transaction, marker));
+        }
+        let state = |world: &World| report(&facts(world, digest, no_progress())).state;
+        let red = Outbox::new().red(&world, &RedScope::Subject(id(stopped)));
+        let latch = world.latch(red);
+        let latched = state(&world);
+        world.stop(latch);
+        assert_eq!([latched, state(&world)], expected);
+    }
 }
 
 #[test]
@@ -276,8 +307,8 @@ fn shows_what_a_decision_needs_and_the_next_step() {
 /// The report on an open intent, with the rules and the resource that a node would show.
 fn report_now(world: &World, digest: IntentDigest, progress: v1::ProgressResponse) -> IntentReport {
     let authority = &world.state.authority;
-    let rules = redlatch_model::view::in_force(authority).expect("after genesis");
-    let stage = redlatch_model::view::live_stage(authority, &digest).expect("live");
+    let rules = view::in_force(authority).expect("after genesis");
+    let stage = view::live_stage(authority, &digest).expect("live");
     let progress = v1::ProgressResponse {
         stage: stage.into(),
         ..progress

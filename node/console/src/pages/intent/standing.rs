@@ -57,9 +57,9 @@ impl<'a> Standing<'a> {
             fetch_intent(client, digest).await?,
             client.intent(digest).await?,
         );
-        let listed = client
+        let (listed, _) = client
             .nodes
-            .intents(client.deadline())
+            .all_intents(client.deadline())
             .await
             .unwrap_or_default();
         let seats = client.rosters().roster().verifiers.iter();
@@ -67,10 +67,7 @@ impl<'a> Standing<'a> {
             context,
             intent,
             report,
-            live: listed
-                .intents
-                .into_iter()
-                .find(|it| it.intent_digest == digest.0.0),
+            live: listed.into_iter().find(|it| it.intent_digest == digest.0.0),
             seats: seats.map(|it| it.verifier_id.to_string()).collect(),
         })
     }
