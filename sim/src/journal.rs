@@ -6,17 +6,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_gate::rules::binding::Move;
+use redlatch_promises::acts::Acts;
+use redlatch_promises::heads::Heads;
 pub use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Origination};
 use redlatch_types::records::{
-    ActionPayload, AgentQuorumDecisionV1, AuthorityVariant, CausalEnvelopeV1, CheckV1,
-    ClientIdentityV1, ClockReadingV1, EffectOutcomeV1, GateReceiptV1, Ingress, MissionEventV1,
-    OutcomeKind, ProposalV1, RatificationLabel, RedScope, RosterV1, SentinelVerdictV1,
-    SovereignActionIntentV1, Verdict, VoteV1, VoteVerdict,
+    AgentQuorumDecisionV1, AuthorityVariant, CausalEnvelopeV1, CheckV1, ClientIdentityV1,
+    ClockReadingV1, EffectOutcomeV1, GateReceiptV1, Ingress, MissionEventV1, OutcomeKind,
+    ProposalV1, RatificationLabel, RedScope, RosterV1, SentinelVerdictV1, SovereignActionIntentV1,
+    Verdict, VoteV1, VoteVerdict,
 };
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, FailureDomain, GroundNumber, IntentDigest,
-    LatchNumber, MarkerNumber, NodeId, PublicKey, SubjectId, TickNumber, TransactionId, VerifierId,
+    AutonomyEpoch, Canonical, Digest, Envelope, FailureDomain, IntentDigest, LatchNumber,
+    MarkerNumber, NodeId, PublicKey, SubjectId, TickNumber, TransactionId, VerifierId,
 };
 
 use crate::evidence::Evidence;
@@ -174,8 +176,10 @@ pub struct Journal {
     pub key_roles: BTreeMap<PublicKey, KeyRole>,
     /// By transaction: its intent.
     pub transactions: BTreeMap<TransactionId, IntentDigest>,
-    /// By intent of a reset: the grounds that the reset names.
-    pub resets: BTreeMap<IntentDigest, BTreeSet<GroundNumber>>,
+    /// The acts that a stop must prevent.
+    pub acts: Acts,
+    /// What counts as landed.
+    pub heads: Heads,
     /// Persons and their answers.
     pub persons: Persons,
     pub(crate) evidence: Evidence,
@@ -206,6 +210,8 @@ pub struct Journal {
 impl Journal {
     /// Records the first leaf that was written at a position.
     pub fn take(&mut self, position: u64, event: &Event) {
+        self.acts.take(position, event);
+        self.heads.take(position, event);
         self.persons.take(position, event);
         self.evidence.take(position, event);
         self.take_members(position, event);
@@ -240,10 +246,6 @@ impl Journal {
                     .insert(*digest, intent.required_authority_variant);
                 self.landings
                     .extend(landing(intent).map(|it| (*digest, it)));
-                if let ActionPayload::ResetFrozen(reset) = &intent.payload {
-                    let named = reset.grounds.iter().copied();
-                    self.resets.insert(*digest, named.collect());
-                }
                 self.asked.insert(position, asked(origin));
             }
             Event::Prepared(id, it) => {

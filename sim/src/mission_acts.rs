@@ -274,7 +274,7 @@ fn first_agent(mission: MissionNumber) -> String {
 }
 
 /// The ref on which a mission lands.
-fn reference(mission: MissionNumber) -> Text {
+pub(crate) fn reference(mission: MissionNumber) -> Text {
     Text::lossy(&format!("refs/heads/mission-{mission}"))
 }
 
@@ -288,7 +288,7 @@ fn name(text: &str) -> Name {
 }
 
 /// A tool that must be there, a landing, a readback, a person's judgement, and a reset.
-fn brief(mission: MissionNumber) -> BriefV1 {
+pub(crate) fn brief(mission: MissionNumber) -> BriefV1 {
     let reference = reference(mission);
     BriefV1 {
         goal: LongText::lossy("simulated"),

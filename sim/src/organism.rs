@@ -375,13 +375,32 @@ impl Organism {
 
     /// The gate's claim, which comes before the effect.
     pub fn claim(&self, claim: &EffectClaimV1) -> RawCommand {
-        let scope = self.scope();
-        RawCommand::ClaimEffect(Envelope::seal(scope, &self.seed.key(GATE), claim))
+        self.claim_as(GATE, claim)
+    }
+
+    /// The claim of any executor.
+    pub(crate) fn claim_as(&self, executor: &str, claim: &EffectClaimV1) -> RawCommand {
+        RawCommand::ClaimEffect(Envelope::seal(
+            self.scope(),
+            &self.seed.key(executor),
+            claim,
+        ))
     }
 
     /// The gate's report that the claimed effect is done, with the head that it observed.
     pub fn report(&self, claim: &EffectClaimV1, marker: MarkerNumber, head: Bytes) -> RawCommand {
-        let (scope, gate) = (self.scope(), self.seed.key(GATE));
+        self.report_as(GATE, claim, marker, head)
+    }
+
+    /// The report of any executor.
+    pub(crate) fn report_as(
+        &self,
+        executor: &str,
+        claim: &EffectClaimV1,
+        marker: MarkerNumber,
+        head: Bytes,
+    ) -> RawCommand {
+        let (scope, gate) = (self.scope(), self.seed.key(executor));
         let outcome = EffectOutcomeV1 {
             transaction_id: claim.transaction_id,
             marker,
@@ -573,6 +592,7 @@ impl Organism {
             number: OutboxEpoch(0),
             root: Digest::ZERO,
             entries: Vec::new(),
+            rollback_plan: None,
         }
     }
 }
@@ -585,6 +605,8 @@ pub struct Outbox {
     root: Digest,
     /// REDs that are signed and not yet acknowledged, in order.
     entries: Vec<Envelope>,
+    /// The plan by which the next RED undoes its intent.
+    pub(crate) rollback_plan: Option<Digest>,
 }
 
 impl Outbox {
@@ -596,7 +618,7 @@ impl Outbox {
             scope_kind,
             scope_value,
             negative_verbs: Vec::new(),
-            rollback_candidate_plan_digest_optional: None,
+            rollback_candidate_plan_digest_optional: self.rollback_plan.take(),
             reason: Text::lossy("simulated"),
             issued_at: now,
         };

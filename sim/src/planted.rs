@@ -215,7 +215,7 @@ planted! {
     Journal(Journal::ConfirmedUnready) "confirmed-unready": "persons confirm a mission that has not proven its readiness",
         "missions" => "missions_need_proof";
     Journal(Journal::FreezeUnseen) "mission-unfenced": "a mission goes on once the stop in its scope is complete",
-        "missions" => "missions_obey_reds";
+        "missions" => "nothing_positive_after_latch";
 
     Journal(Journal::NumbersRepeated) "numbers-repeated": "a recovery may repeat numbers that lost leaves have issued",
         "nodes_lost" => "permissions_are_used_once";
@@ -240,7 +240,7 @@ planted! {
     Journal(Journal::RunDeliversTwice) "run-delivers-twice": "a run accepts a second result",
         "runs" => "runs_happen_once";
     Journal(Journal::RunIgnoresRed) "run-ignores-red": "a run goes on under a RED",
-        "runs" => "missions_obey_reds";
+        "runs" => "nothing_positive_after_latch";
     Journal(Journal::AnybodyReviews) "anybody-reviews": "a worker approves its own commit",
         "runs" => "work_is_reviewed";
     Journal(Journal::LandsUnreviewed) "lands-unreviewed": "a worker proposes its commit before the review",
@@ -257,6 +257,20 @@ planted! {
         "evidence" => "releases_are_tested";
     Journal(Journal::SilenceApproves) "silence-approves": "a release is promoted without a review",
         "evidence" => "releases_are_tested";
+    Journal(Journal::SourceUnfenced) "source-unfenced": "a RED on a release's source repository does not stop its promotion",
+        "all_workloads" => "nothing_positive_after_latch";
+    Journal(Journal::StoppedPersonDecides) "stopped-person-decides": "a stopped person approves or judges",
+        "all_workloads" => "nothing_positive_after_latch";
+    Journal(Journal::StoppedRunnerProves) "stopped-runner-proves": "a stopped runner proves a step of a mission",
+        "all_workloads" => "nothing_positive_after_latch";
+    Journal(Journal::MissionIgnoresRepository) "mission-ignores-repository": "a RED on a repository does not stop a mission's steps in it",
+        "all_workloads" => "nothing_positive_after_latch";
+    Journal(Journal::ResultOutlivesStop) "result-outlives-stop": "a check result from before its runner's stop counts after the reset",
+        "all_workloads" => "nothing_positive_after_latch";
+    Journal(Journal::UndoneIsReleased) "undone-is-released": "a commit is released after its rollback",
+        "all_workloads" => "only_landed_commits_count";
+    Journal(Journal::FreeHeadIsBase) "free-head-is-base": "the head of a free branch counts as a base",
+        "all_workloads" => "only_landed_commits_count";
     Sentinel(Sentinel::StandingForgotten) "standing-forgotten": "the sentinel does not sign its REDs again after a recovery",
         "nodes_lost" => "reds_outlive_the_journal";
     Node(Node::AnyHistoryJoins) "any-history-joins": "nodes accept a node with the store of a lost history",

@@ -17,7 +17,7 @@ pub enum Fact {
         event: EventId,
         /// The intent.
         intent: IntentDigest,
-        /// Every scope whose stop covers the intent.
+        /// The scopes that the intent itself names. A stop of one of them covers it.
         scopes: BTreeSet<RedScope>,
     },
     /// An intent was withdrawn.
@@ -134,9 +134,11 @@ pub fn involved_subjects(intent: &SovereignActionIntentV1) -> BTreeSet<SubjectId
     subjects.into_iter().flatten().cloned().collect()
 }
 
-/// Every scope whose stop covers an intent. The product has its own `covers`; this function does not use it,
-/// so that a defect there shows.
-fn covering_scopes(digest: IntentDigest, intent: &SovereignActionIntentV1) -> BTreeSet<RedScope> {
+/// The scopes that an intent's own leaf names. [`crate::acts`] adds those of its mission.
+pub(crate) fn covering_scopes(
+    digest: IntentDigest,
+    intent: &SovereignActionIntentV1,
+) -> BTreeSet<RedScope> {
     let subjects = involved_subjects(intent).into_iter();
     let mut scopes: BTreeSet<RedScope> = subjects.map(RedScope::Subject).collect();
     scopes.insert(RedScope::Intent(digest));
@@ -144,6 +146,10 @@ fn covering_scopes(digest: IntentDigest, intent: &SovereignActionIntentV1) -> BT
     scopes.insert(RedScope::Everything);
     let repository = intent.payload.resource().realm().parse();
     scopes.extend(repository.ok().map(RedScope::Repository));
+    let source = intent
+        .promoted_manifest()
+        .map(|it| &it.terms.branch.repository);
+    scopes.extend(source.cloned().map(RedScope::Repository));
     scopes.extend(intent.mission_id_optional.clone().map(RedScope::Mission));
     scopes
 }

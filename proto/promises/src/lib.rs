@@ -1,7 +1,8 @@
 //! `redlatch-promises`, the checks of a journal that the simulator and `redlatch chaos` share. Pure.
 //!
 //! ```text
-//!   events ─┬─▶ facts ─▶ latches: nothing positive in a stopped scope
+//!   events ─┬─▶ facts, acts ─▶ latches: nothing positive in a stopped scope
+//!           ├─▶ heads: only what has landed is a base or a release
 //!           └─▶ steps: each permission in its order, and once
 //! ```
 //!
@@ -10,6 +11,8 @@
 
 #![forbid(unsafe_code)]
 
+pub mod acts;
 pub mod facts;
+pub mod heads;
 pub mod latches;
 pub mod steps;

@@ -4,11 +4,12 @@
 use redlatch_journal::Authority;
 use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
+use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, ClientIdentityV1, HumanKeyV1, KeyPayload, RosterVerifier,
-    SubjectPayload, Text,
+    ActionPayload, ActorKind, AdmissionV1, ClientIdentityV1, HumanKeyV1, KeyPayload,
+    RosterVerifier, SubjectPayload, Text,
 };
-use redlatch_types::{Digest, SubjectId};
+use redlatch_types::{Bytes, Digest, PublicKey, SubjectId};
 
 use super::NextStep;
 use crate::organism::{OFFICER, Organism, PERSON, REPOSITORY, agent_name};
@@ -49,6 +50,27 @@ pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdenti
         revoked_at_optional: None,
         person_optional: None,
         admission_optional: None,
+    }
+}
+
+/// An admission whose enrolment names these keys. The simulated world has no TLS.
+pub(crate) fn admission(
+    organism: &Organism,
+    role: &str,
+    name: &str,
+    keys: &[PublicKey],
+) -> AdmissionV1 {
+    let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
+    let enrolment = format!(
+        r#"{{"role":"{role}","name":"{name}",{},"tls_key":""}}"#,
+        keys.join(",")
+    );
+    AdmissionV1 {
+        tls_key: Bytes::default(),
+        expires_at: organism.genesis.created_at + DAY_MS,
+        enrolment: Bytes(enrolment.into_bytes()),
+        address: Text::default(),
+        peer_address: Text::default(),
     }
 }
 

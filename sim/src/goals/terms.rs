@@ -4,7 +4,7 @@ use redlatch_journal::authority::Governance;
 use redlatch_types::Digest;
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AutonomyGrantV1, ConstitutionV1, GrantPayload, Mode, ModePayload,
-    PromotionPayload, Tier,
+    PromotionPayload, RestorationPayload, RestoredGrant, Tier,
 };
 
 use super::NextStep;
@@ -74,6 +74,22 @@ pub(super) fn promotions(organism: &Organism, governance: &Governance) -> NextSt
     NextStep::Done
 }
 
+/// The next step until a grant has this tier again, after a reset.
+pub(crate) fn restoration(grant: &AutonomyGrantV1, tier: Tier) -> NextStep {
+    if grant.max_tier == tier {
+        return NextStep::Done;
+    }
+    change_grant(GrantPayload::Restore(RestorationPayload {
+        grants: vec![RestoredGrant {
+            grant_id: grant.id(),
+            subject_id: grant.subject_id.clone(),
+            tier,
+        }],
+        dataset_digest: Digest::of(b"dataset"),
+        rollback_digest: Digest::of(b"rollback"),
+    }))
+}
+
 fn promote(
     grant: &AutonomyGrantV1,
     max_tier: Tier,
@@ -104,6 +120,6 @@ fn next_tier(tier: Tier) -> Tier {
     next_tier.copied().unwrap_or(tier)
 }
 
-pub(crate) fn change_grant(change: GrantPayload) -> NextStep {
+fn change_grant(change: GrantPayload) -> NextStep {
     NextStep::Change(ActionPayload::GrantChange(Box::new(change)))
 }

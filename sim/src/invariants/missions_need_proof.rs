@@ -71,6 +71,8 @@ struct Work<'a> {
     branches: BTreeMap<u64, Branch<'a>>,
     /// The current step, then the branches that are open one inside the other.
     path: Vec<Place<'a>>,
+    /// Whether a stop may have voided the proof of its readiness.
+    is_distrusted: bool,
 }
 
 impl<'a> Work<'a> {
@@ -80,6 +82,7 @@ impl<'a> Work<'a> {
             proofs: vec![None; steps.len()],
             branches: BTreeMap::new(),
             path: Vec::new(),
+            is_distrusted: false,
         }
     }
 
@@ -96,6 +99,8 @@ impl<'a> Work<'a> {
                 return ensure(is_ready, "its readiness is not proven");
             }
             MissionChange::Proven(proof) => return self.prove(&event.basis, *proof),
+            // Which proofs a stop voids is a matter of `nothing_positive_after_latch`.
+            MissionChange::Distrusted(_) => self.is_distrusted = true,
             MissionChange::Landed(intent) => {
                 let mut waiting = self.path.iter_mut().rev().filter(|it| it.proof.is_none());
                 let place = waiting.find(|it| method(it) == Some(ProofMethod::Landing));
@@ -174,6 +179,9 @@ impl<'a> Work<'a> {
 
     /// Records evidence, which must be about the current contract.
     fn prove(&mut self, basis: &MissionBasis, proof: Digest) -> Result<(), &'static str> {
+        if std::mem::take(&mut self.is_distrusted) && self.path.is_empty() {
+            self.begin_readiness();
+        }
         let place = self.path.last_mut().ok_or("the mission is not open")?;
         place.proof = Some(proof);
         let contract = place.contract.ok_or("every step is proven already")?;

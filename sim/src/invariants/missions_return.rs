@@ -51,7 +51,9 @@ fn check(history: &History) -> Result<(), String> {
             MissionChange::BranchOpened(branch, _) if branch.kind == BranchKind::Stalled => {
                 interruptions.iter_mut().for_each(|it| it.path = None)
             }
-            MissionChange::ProofVoided(_) | MissionChange::Run(_, RunChange::Ended(..)) => {
+            MissionChange::ProofVoided(_)
+            | MissionChange::Distrusted(_)
+            | MissionChange::Run(_, RunChange::Ended(..)) => {
                 interruptions.iter_mut().for_each(|it| it.path = None)
             }
             MissionChange::Advanced(restarts) => {

@@ -26,7 +26,6 @@ mod landings_are_checked;
 mod leader_completeness;
 mod mission_heads_have_no_gaps;
 mod missions_need_proof;
-mod missions_obey_reds;
 mod missions_return;
 mod nonce_once;
 mod nothing_after_its_end;
@@ -36,6 +35,7 @@ mod one_effect_per_capability;
 mod one_history_is_signed;
 mod one_mission_works;
 mod one_stop_per_latch;
+mod only_landed_commits_count;
 mod outcomes_are_true;
 mod permission_reads_never_stale;
 mod permissions_are_used_once;
@@ -114,12 +114,12 @@ pub const ALL: [Invariant; 51] = [
     missions_need_proof::INVARIANT,
     missions_return::INVARIANT,
     runs_happen_once::INVARIANT,
-    missions_obey_reds::INVARIANT,
     permissions_are_used_once::INVARIANT,
     reds_outlive_the_journal::INVARIANT,
     revoked_stays_revoked::INVARIANT,
     admissions_are_decided::INVARIANT,
     landings_are_checked::INVARIANT,
+    only_landed_commits_count::INVARIANT,
     work_is_reviewed::INVARIANT,
     promotions_are_measured::INVARIANT,
     releases_are_tested::INVARIANT,

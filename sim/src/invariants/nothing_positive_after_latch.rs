@@ -1,4 +1,4 @@
-//! `nothing_positive_after_latch`: see [`redlatch_promises::latches`].
+//! `nothing_positive_after_latch`: see [`redlatch_promises::acts`] and [`redlatch_promises::latches`].
 
 use redlatch_promises::latches;
 
@@ -6,7 +6,7 @@ use super::Invariant;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "nothing_positive_after_latch",
-    statement: "between a latch and its reset, nothing in its scope is decided, prepared, committed or claimed",
+    statement: "between a latch and its reset nothing in its scope starts, commits or counts, and what a stopped party has signed before stays void",
     reason: "M1-I34, M1-L4",
-    check: |history| latches::check(&history.facts, &history.journal.resets),
+    check: |history| latches::check(&history.facts, &history.journal.acts.by_position),
 };

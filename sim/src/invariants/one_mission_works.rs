@@ -34,6 +34,7 @@ fn check(history: &History) -> Result<(), String> {
             | MissionChange::Confirmed(..)
             | MissionChange::Declined(_)
             | MissionChange::Noted
+            | MissionChange::Distrusted(_)
             | MissionChange::Assigned(_) => true,
             MissionChange::Claimed(..) | MissionChange::Proven(_) => {
                 has_slot || !opened.contains(&event.mission)

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use redlatch_types::limits::DAY_MS;
+use redlatch_types::NodeId;
 use redlatch_types::records::{AdmissionV1, JoiningV1, RosterNode, RosterPayload, Text};
-use redlatch_types::{Bytes, NodeId, PublicKey};
 
 use super::organism::{FREE_AGENT, START_TIMEOUT, land, run_outside, wait_until_ready};
 use super::{expect, first_leader};
 use crate::faults::Fault;
-use crate::goals::members::client;
+use crate::goals::members::{admission, client};
 use crate::liveness::settle;
 use crate::parties::Parties;
 use crate::party_faults::all_parties;
@@ -81,7 +80,7 @@ async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure>
         let [mut agent, shown] =
             [1, shown_key].map(|key| client(&world.stage.organism, number, key));
         agent.admission_optional = Some(Box::new(admission(
-            world,
+            &world.stage.organism,
             "agent",
             agent.subject_id.as_str(),
             &[shown.public_key],
@@ -106,7 +105,7 @@ async fn join(world: &mut World, load: &Workload, dead: u64) -> Result<(), Failu
         address: Text::lossy(&clients_address(number)),
         peer_address: Text::lossy(&peers_address(number)),
         ..admission(
-            world,
+            &world.stage.organism,
             "node",
             node.name.as_str(),
             &[node.log_key, node.cosigner_key, node.record_key],
@@ -129,20 +128,4 @@ async fn join(world: &mut World, load: &Workload, dead: u64) -> Result<(), Failu
             joined()
         })
         .await
-}
-
-/// An admission whose enrolment names these keys. The simulated world has no TLS.
-fn admission(world: &World, role: &str, name: &str, keys: &[PublicKey]) -> AdmissionV1 {
-    let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
-    let enrolment = format!(
-        r#"{{"role":"{role}","name":"{name}",{},"tls_key":""}}"#,
-        keys.join(",")
-    );
-    AdmissionV1 {
-        tls_key: Bytes::default(),
-        expires_at: world.stage.organism.genesis.created_at + DAY_MS,
-        enrolment: Bytes(enrolment.into_bytes()),
-        address: Text::default(),
-        peer_address: Text::default(),
-    }
 }

@@ -49,6 +49,7 @@
 //! | `checks` | landings need a named check, while its runner and the leader die, and a RED comes |
 //! | `runs` | worker, runner, reviewer and leader are killed in each phase of a run; a RED comes, and a block changes |
 //! | `evidence` | an agent earns A3 and loses it by the sentinel's signal, and a release reaches stable, while leaders are killed |
+//! | `all_workloads` | landings, checks, missions, runs, calls, releases and admissions ignore REDs of every scope, resets and rollbacks |
 //! | `brain` | three brains share the memory for one, while their disk is slow or full and their process loses power |
 //! | `nodes_lost` | all nodes are lost, or all but one: the organism comes back from a backup |
 //! | `random` | random faults of nodes, and stops that people reset |
@@ -57,6 +58,7 @@
 //! Every scenario ends with [`crate::liveness::settle`].
 
 mod admissions;
+mod all_workloads;
 mod brain;
 mod calls;
 mod checks;
@@ -87,7 +89,7 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
     ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL,
-    MISSION_LEVEL, PROOF_LEVEL, RUN_LEVEL,
+    MISSION_LEVEL, PROOF_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -122,8 +124,9 @@ pub struct Scenario {
     pub run: for<'a> fn(&'a mut World, &'a Options) -> LocalBoxFuture<'a, Result<Counts, Failure>>,
 }
 
-/// The only scenario with several persons.
+/// The scenarios with several persons.
 const PERSONS_DISAGREE: &str = "persons_disagree";
+const ALL_WORKLOADS: &str = "all_workloads";
 /// The scenario with admissions.
 const NODE_IS_REPLACED: &str = "node_is_replaced";
 /// The scenario with named checks.
@@ -145,7 +148,7 @@ impl Scenario {
     /// person.
     pub fn persons(&self) -> &'static [&'static str] {
         match self.name {
-            PERSONS_DISAGREE => &PERSONS,
+            PERSONS_DISAGREE | ALL_WORKLOADS => &PERSONS,
             _ => &[PERSON],
         }
     }
@@ -162,13 +165,14 @@ impl Scenario {
             EVIDENCE => EVIDENCE_LEVEL,
             LATE_PUSHES => FORGE_LEVEL,
             CALLS => CALL_LEVEL,
+            ALL_WORKLOADS => SCOPE_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 50] = [
+pub const ALL: [Scenario; 51] = [
     Scenario {
         name: "calm",
         nodes: 3,
@@ -403,6 +407,11 @@ pub const ALL: [Scenario; 50] = [
         name: EVIDENCE,
         nodes: 3,
         run: |world, _| Box::pin(evidence::evidence(world)),
+    },
+    Scenario {
+        name: ALL_WORKLOADS,
+        nodes: 3,
+        run: |world, _| Box::pin(all_workloads::under_reds(world)),
     },
     Scenario {
         name: "brain",

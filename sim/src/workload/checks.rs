@@ -19,15 +19,15 @@ use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, LandPayload,
-    ProposalV1, Text,
+    ActionPayload, ActorKind, CheckJobV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef,
+    LandPayload, ProposalV1, Text,
 };
-use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Refusal};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Refusal};
 
 use super::{SUBMIT_DEADLINE, Workload};
 use crate::goals::NextStep;
 use crate::goals::terms::amend_constitution;
-use crate::organism::{REPOSITORY, agent_name};
+use crate::organism::{Organism, REPOSITORY, agent_name};
 use crate::policies::RUNNER;
 use crate::seed::Rng;
 use crate::trace::Who;
@@ -75,6 +75,28 @@ pub(super) fn check() -> CheckV1 {
         runners: vec![RUNNER.parse().expect("a name")],
         defining_paths: vec![Text::lossy("Makefile")],
     }
+}
+
+/// The runner's receipt for a request.
+pub(super) fn check_receipt(
+    organism: &Organism,
+    job: &CheckJobV1,
+    request_id: EventId,
+    candidate: Candidate,
+) -> Envelope {
+    organism.changed_gate_receipt(job.request.land.candidate_digest(), |it| {
+        it.gate_id = job.check.name.clone();
+        if candidate == Candidate::Broken {
+            it.verdict_and_findings.verdict = GateVerdict::Failed;
+        }
+        it.check_optional = Some(CheckedV1 {
+            definition_digest: job.check.digest(),
+            base_commit: job.request.base_commit().clone(),
+            is_redefined: candidate == Candidate::Redefining,
+            request_id,
+            blocks: job.blocks.iter().map(|it| it.scope_in(&[])).collect(),
+        });
+    })
 }
 
 /// Counts a run that is dropped before its end.
@@ -140,23 +162,10 @@ impl Workload {
         sleep(RUN_TIME).await;
         unfinished.0 = None;
 
-        let is = |candidate: Candidate| job.request.land.new.0[0] == candidate as u8;
-        let receipt =
-            self.stage
-                .organism
-                .changed_gate_receipt(job.request.land.candidate_digest(), |it| {
-                    it.gate_id = job.check.name.clone();
-                    if is(Candidate::Broken) {
-                        it.verdict_and_findings.verdict = GateVerdict::Failed;
-                    }
-                    it.check_optional = Some(CheckedV1 {
-                        definition_digest: job.check.digest(),
-                        base_commit: job.request.base_commit().clone(),
-                        is_redefined: is(Candidate::Redefining),
-                        request_id: origin.event_id,
-                        blocks: job.blocks.iter().map(|it| it.scope_in(&[])).collect(),
-                    });
-                });
+        let mut candidates = [Candidate::Broken, Candidate::Redefining].into_iter();
+        let candidate = candidates.find(|it| job.request.land.new.0[0] == *it as u8);
+        let candidate = candidate.unwrap_or(Candidate::Good);
+        let receipt = check_receipt(&self.stage.organism, &job, origin.event_id, candidate);
         let report = RawCommand::ReportCheck(receipt).to_canonical();
         while nodes
             .submit(&report, &Retry::SameAnswer, SUBMIT_DEADLINE, Duration::ZERO)
@@ -165,7 +174,7 @@ impl Workload {
         {
             sleep(POLL_INTERVAL).await;
         }
-        Ok(!is(Candidate::Broken))
+        Ok(candidate != Candidate::Broken)
     }
 
     pub(super) async fn request_check(

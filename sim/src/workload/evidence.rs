@@ -10,7 +10,7 @@ use super::attesters::Attester;
 use super::people::{RETRY_PAUSE, is_undecided};
 use super::runs::{MISSION, REVIEWER, branch};
 use super::{Candidate, Workload};
-use crate::goals::terms::{change_grant, find_grant};
+use crate::goals::terms::{find_grant, restoration};
 use crate::goals::{Goal, NextStep, members};
 use crate::mission_acts::MissionAct;
 use crate::organism::{OFFICER, REPOSITORY, agent_name, parse_name};
@@ -91,10 +91,10 @@ impl Story {
             false => Goal::Reset.next_step(&self.load.stage.organism, it),
         };
         self.load.change_until_done(reset, &mut self.rng).await;
-        self.try_change(|it| restore(it, Tier::A3), Refusal::KernelFloor)
+        self.try_change(|it| restoration(grant(it), Tier::A3), Refusal::KernelFloor)
             .await?;
         self.load
-            .change_until_done(|it| restore(it, Tier::A2), &mut self.rng)
+            .change_until_done(|it| restoration(grant(it), Tier::A2), &mut self.rng)
             .await;
         self.measure(2).await?;
         self.try_promotion().await
@@ -317,22 +317,6 @@ fn grant(state: &Authority) -> &AutonomyGrantV1 {
         .as_ref()
         .and_then(|it| find_grant(it, &agent_name(AGENT)));
     grant.expect("the agent never loses its grant")
-}
-
-fn restore(state: &Authority, tier: Tier) -> NextStep {
-    let grant = grant(state);
-    if grant.max_tier == tier {
-        return NextStep::Done;
-    }
-    change_grant(GrantPayload::Restore(RestorationPayload {
-        grants: vec![RestoredGrant {
-            grant_id: grant.id(),
-            subject_id: grant.subject_id.clone(),
-            tier,
-        }],
-        dataset_digest: Digest::of(b"dataset"),
-        rollback_digest: Digest::of(b"rollback"),
-    }))
 }
 
 pub(super) fn manifest() -> ManifestV1 {

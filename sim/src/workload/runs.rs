@@ -306,7 +306,7 @@ pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewV1 {
     }
 }
 
-fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunActV1> {
+pub(super) fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunActV1> {
     Some(RunActV1::Review(
         run.commit.clone()?,
         run.packet.as_ref()?.digest(),
@@ -328,7 +328,7 @@ fn block_check() -> CheckV1 {
     }
 }
 
-fn brief(steps: usize) -> BriefV1 {
+pub(super) fn brief(steps: usize) -> BriefV1 {
     let subject = |agent| agent_name(agent).parse::<SubjectId>().expect("a name");
     let mut step = contract(
         StepPhase::Work,

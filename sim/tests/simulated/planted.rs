@@ -162,6 +162,13 @@ planted! {
     other_bytes_tested;
     other_bytes_promoted;
     silence_approves;
+    source_unfenced;
+    stopped_person_decides;
+    stopped_runner_proves;
+    mission_ignores_repository;
+    result_outlives_stop;
+    undone_is_released;
+    free_head_is_base;
     standing_forgotten;
     any_history_joins;
 }

@@ -71,6 +71,7 @@ scenarios! {
     a_check_survives_its_runner_and_the_leader "checks" [1, 2];
     work_lands_once_although_each_party_dies_in_each_phase "runs" [1];
     tiers_and_releases_need_evidence_under_each_leader "evidence" [1, 2];
+    a_stop_covers_every_workload "all_workloads" [1, 2];
     brains_lose_no_write_and_no_snapshot "brain" [1, 2];
     an_organism_comes_back_without_its_nodes "nodes_lost" [1, 2];
     random_faults "random" [1, 3, 6];

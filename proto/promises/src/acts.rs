@@ -1,0 +1,455 @@
+//! Which events are positive acts, and which stops cover each of them.
+//!
+//! This file states the scope of a stop in its own words, from the events alone. It never calls the product's `Reach`
+//! or `covers`, so that a gap there shows.
+//!
+//! | act | stopped by `everything`, and by a RED on |
+//! |---|---|
+//! | a step of an intent | the intent, its class, its subjects, its realm, the source of its release, and its mission |
+//! | a step of a mission | the mission, its agents, its places, and the class of promotions if it is a release |
+//! | a step of a run | its mission, the class of landings, and the worker or reviewer |
+//! | a proof, a gate, a review | its mission, and the signer |
+//! | a check | its repository, the class of landings, and the signer |
+//!
+//! Only a RED on a person stops that person's approval. A RED on a signer also voids all earlier results and approvals
+//! of that signer. Below [`SCOPE_LEVEL`] the journal promises less, so only the steps of intents and missions are acts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::event::{Basis, Event};
+use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::records::{
+    ActionClass, ActionPayload, EvidenceActV1, GateReceiptV1, GateVerdict, HumanKeyV1,
+    MissionBasis, MissionChange, MissionDisposition, MissionEventV1, MissionScopeV1, RedScope,
+    ReviewVerdict, RunChange, RunnerEvidence, SovereignActionIntentV1,
+};
+use redlatch_types::{
+    Digest, GroundNumber, HumanKeyId, IntentDigest, MissionNumber, Name, PublicKey, SubjectId,
+    TransactionId,
+};
+
+use crate::facts::{covering_scopes, involved_subjects};
+
+/// An event that a stop must prevent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Act {
+    /// The act in words.
+    pub what: String,
+    /// The stops that cover it.
+    pub cover: Cover,
+    /// The signer of a void result or approval that the act counts, with the position of that result.
+    pub void: Option<Signed>,
+}
+
+/// The stops that cover an act.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cover {
+    /// A stop of one of these scopes.
+    Scopes(BTreeSet<RedScope>),
+    /// Every stop. The act changes the organism, or its intent is unknown.
+    AnyStop,
+    /// The act is a step of a reset that names these grounds.
+    Reset(BTreeSet<GroundNumber>),
+    /// A stop of this person, who approves a reset. It needs this many approvals, which these persons can give.
+    ResetApproval(SubjectId, u64, BTreeSet<SubjectId>),
+}
+
+/// The signer of a result or approval, and its position.
+pub type Signed = (SubjectId, u64);
+
+/// Reads the acts of a journal.
+#[derive(Clone, Debug, Default)]
+pub struct Acts {
+    /// The acts so far.
+    pub by_position: BTreeMap<u64, Act>,
+    /// 0 if the leaves begin after the genesis.
+    feature_level: u64,
+    approvals_required: u64,
+    subjects: BTreeMap<PublicKey, SubjectId>,
+    passkeys: BTreeMap<HumanKeyId, HumanKeyV1>,
+    /// By subject: the position of the last latch that names it.
+    latched: BTreeMap<SubjectId, u64>,
+    intents: BTreeMap<IntentDigest, Intent>,
+    transactions: BTreeMap<TransactionId, IntentDigest>,
+    /// By digest of a receipt: its first report.
+    checks: BTreeMap<Digest, Signed>,
+    /// By digest of a check's definition: its repository.
+    repositories: BTreeMap<Digest, Name>,
+    missions: BTreeMap<MissionNumber, Mission>,
+}
+
+/// The results and approvals that an act counts. Each entry lists alternatives, of which one must still count.
+type Results = Vec<Vec<Signed>>;
+
+#[derive(Clone, Debug)]
+struct Intent {
+    cover: Cover,
+    involved: BTreeSet<SubjectId>,
+    /// By person: the position of the last approval.
+    approvals: BTreeMap<SubjectId, u64>,
+    rests_on: Results,
+}
+
+#[derive(Clone, Debug)]
+struct Mission {
+    scope: MissionScopeV1,
+    agent: SubjectId,
+    /// The agent for which workers act.
+    principal: Option<SubjectId>,
+    confirmations: Vec<Signed>,
+    /// The proof or answer with which the mission would open or advance next.
+    proof: Option<Signed>,
+    /// The result of the open run, and its approval.
+    run: Vec<Signed>,
+    /// By gate of its release: the last pass.
+    gates: BTreeMap<Name, Signed>,
+    reviews: Vec<Signed>,
+}
+
+impl Acts {
+    /// Takes the next event.
+    pub fn take(&mut self, position: u64, event: &Event) {
+        self.follow_parties(position, event);
+        let act = match event {
+            Event::Mission(it) => self.mission_act(position, it),
+            _ => self.intent_act(position, event).or_else(|| {
+                self.result_act(position, event)
+                    .filter(|_| self.is_strict())
+            }),
+        };
+        let Some((what, cover, rests_on)) = act else {
+            return;
+        };
+        let is_void = |(signer, at): &Signed| self.latched.get(signer) > Some(at);
+        let void = rests_on.into_iter().filter(|it| it.iter().all(is_void));
+        let void = void.flatten().next().filter(|_| self.is_strict());
+        self.by_position.insert(position, Act { what, cover, void });
+    }
+
+    fn is_strict(&self) -> bool {
+        self.feature_level >= SCOPE_LEVEL
+    }
+
+    fn follow_parties(&mut self, position: u64, event: &Event) {
+        match event {
+            Event::Bootstrapped(genesis, _) => {
+                self.feature_level = genesis.feature_level;
+                self.approvals_required = genesis.constitution.human_approvals_required;
+                let (subjects, keys) = (genesis.subjects.iter(), genesis.human_keys.iter());
+                self.subjects = subjects
+                    .map(|it| (it.public_key, it.subject_id.clone()))
+                    .collect();
+                self.passkeys = keys.map(|it| (it.id(), it.clone())).collect();
+            }
+            Event::FeatureLevelRaised(level, _) => {
+                // Earlier latches have voided nothing.
+                if !self.is_strict() {
+                    self.latched.clear();
+                }
+                self.feature_level = *level;
+            }
+            Event::ConstitutionAmended(it) => self.approvals_required = it.human_approvals_required,
+            Event::SubjectChanged(it) => {
+                self.subjects.insert(it.public_key, it.subject_id.clone());
+            }
+            Event::HumanKeyChanged(it) => drop(self.passkeys.insert(it.id(), (**it).clone())),
+            Event::RedLatched(_, _, ground, _) => {
+                for scope in &ground.scopes {
+                    if let RedScope::Subject(it) = scope {
+                        self.latched.insert(it.clone(), position);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn intent_act(&mut self, position: u64, event: &Event) -> Option<(String, Cover, Results)> {
+        let digest = match event {
+            Event::Frozen(digest, _, intent, _) => {
+                let intent = self.read_intent(*digest, intent);
+                let rests_on = intent.rests_on.clone();
+                self.intents.insert(*digest, intent);
+                // A freeze permits nothing. But here the journal demands the results.
+                let what = format!("the freeze of {digest}");
+                return Some((what, Cover::Scopes(BTreeSet::new()), rests_on));
+            }
+            Event::ApprovalRecorded(digest, person, _) => {
+                let cover = self.approval_cover(position, digest, person);
+                let what = format!("the approval of {digest} by {person}");
+                return self.is_strict().then_some((what, cover?, Vec::new()));
+            }
+            Event::Authorized(it) => {
+                let digest = it.decision.binding.intent_digest;
+                if let Basis::Human(decision, _) = &it.basis
+                    && let Some(intent) = self.intents.get_mut(&digest)
+                {
+                    let counted = intent.approvals.clone().into_iter();
+                    let counted = counted.filter(|(it, _)| decision.approvers.contains(it));
+                    intent.rests_on.extend(counted.map(|it| vec![it]));
+                }
+                Some(digest)
+            }
+            Event::Prepared(id, it) => {
+                self.transactions.insert(*id, it.binding.intent_digest);
+                Some(it.binding.intent_digest)
+            }
+            Event::Committed(it) => Some(it.intent_digest),
+            Event::EffectClaimed(id, ..) | Event::Activated(id, ..) => {
+                self.transactions.get(id).copied()
+            }
+            _ => return None,
+        };
+        let name = digest.map_or("an unknown intent".to_owned(), |it| it.to_string());
+        let what = format!("the step {} of {name}", event.word());
+        Some(match digest.and_then(|it| self.intents.get(&it)) {
+            Some(it) => (what, it.cover.clone(), it.rests_on.clone()),
+            None => (what, Cover::AnyStop, Vec::new()),
+        })
+    }
+
+    fn read_intent(&self, digest: IntentDigest, intent: &SovereignActionIntentV1) -> Intent {
+        let mut scopes = covering_scopes(digest, intent);
+        let checks = intent.evidence.iter().filter_map(|it| self.checks.get(it));
+        let mut rests_on: Results = checks.map(|it| vec![it.clone()]).collect();
+        let number = intent.mission_id_optional.as_ref();
+        if let Some(number) = number.and_then(|it| it.number())
+            && let Some(mission) = self.missions.get(&number).filter(|_| self.is_strict())
+        {
+            scopes.extend(mission.places());
+            scopes.extend(mission.principal.clone().map(RedScope::Subject));
+            if intent.promoted_manifest().is_some() {
+                rests_on.extend(mission.gates.values().map(|it| vec![it.clone()]));
+                rests_on.push(mission.reviews.clone());
+            } else if intent.payload.land().is_some() {
+                rests_on.extend(mission.run.iter().map(|it| vec![it.clone()]));
+            }
+        }
+        Intent {
+            cover: match &intent.payload {
+                ActionPayload::ResetFrozen(it) => {
+                    Cover::Reset(it.grounds.iter().copied().collect())
+                }
+                _ if intent.action.is_operational() => Cover::Scopes(scopes),
+                _ => Cover::AnyStop,
+            },
+            involved: involved_subjects(intent),
+            approvals: BTreeMap::new(),
+            rests_on,
+        }
+    }
+
+    fn approval_cover(
+        &mut self,
+        position: u64,
+        digest: &IntentDigest,
+        person: &SubjectId,
+    ) -> Option<Cover> {
+        let intent = self.intents.get_mut(digest)?;
+        intent.approvals.insert(person.clone(), position);
+        if !matches!(intent.cover, Cover::Reset(_)) {
+            return Some(only(person));
+        }
+        let able = self.passkeys.values().filter(|it| {
+            it.revoked_at_optional.is_none()
+                && it.scopes.contains(&ActionClass::ResetFrozen)
+                && !intent.involved.contains(&it.subject_id)
+        });
+        let able = able.map(|it| it.subject_id.clone()).collect();
+        let required = self.approvals_required;
+        Some(Cover::ResetApproval(person.clone(), required, able))
+    }
+
+    /// Checks, and the gates and reviews of releases. A failure permits nothing, so it is no act.
+    fn result_act(&mut self, position: u64, event: &Event) -> Option<(String, Cover, Results)> {
+        let has_passed =
+            |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
+        let of_check = |repository: &Name| {
+            BTreeSet::from([
+                RedScope::Everything,
+                RedScope::Repository(repository.clone()),
+                RedScope::ActionClass(ActionClass::Land),
+            ])
+        };
+        let (signer, mut scopes) = match event {
+            Event::CheckRequested(job, by) => {
+                let repository = &job.check.repository;
+                self.repositories
+                    .insert(job.check.digest(), repository.clone());
+                (&by.subject_id, of_check(repository))
+            }
+            Event::CheckReported(runner, receipt, signed) if has_passed(receipt) => {
+                let report = self.checks.entry(signed.evidence_digest());
+                report.or_insert((runner.clone(), position));
+                let definition = &receipt.check_optional.as_ref()?.definition_digest;
+                (runner, of_check(self.repositories.get(definition)?))
+            }
+            Event::Evidence(act, by) => {
+                let signed = (by.subject_id.clone(), position);
+                let number = match &**act {
+                    EvidenceActV1::Gate(number, it) if has_passed(it) => {
+                        let gates = &mut self.missions.get_mut(number)?.gates;
+                        gates.insert(it.gate_id.clone(), signed);
+                        number
+                    }
+                    EvidenceActV1::Review(number, _, it)
+                        if it.verdict == ReviewVerdict::Approve =>
+                    {
+                        self.missions.get_mut(number)?.reviews.push(signed);
+                        number
+                    }
+                    _ => return None,
+                };
+                let mission = self.missions.get(number)?;
+                (&by.subject_id, mission.scopes(*number, true))
+            }
+            _ => return None,
+        };
+        scopes.insert(RedScope::Subject(signer.clone()));
+        let what = format!("{} by {signer}", event.word());
+        Some((what, Cover::Scopes(scopes), Vec::new()))
+    }
+
+    fn mission_act(
+        &mut self,
+        position: u64,
+        event: &MissionEventV1,
+    ) -> Option<(String, Cover, Results)> {
+        if let MissionChange::Drafted(scope) = &event.change {
+            self.missions.insert(event.mission, Mission::new(scope));
+        }
+        let (signer, is_strict) = (self.signer_of(&event.basis), self.is_strict());
+        let signed = signer.clone().map(|it| (it, position));
+        let mission = self.missions.get_mut(&event.mission)?;
+        let mut rests_on = mission.follow(&event.change, signed);
+        let mut scopes = mission.scopes(event.mission, is_strict);
+        let what = format!("{} of mission {}", event.change.word(), event.mission);
+        match (&event.change, &event.basis) {
+            (MissionChange::Opened | MissionChange::Advanced(_), _) => {}
+            (MissionChange::Closed(it), _) if it.disposition == MissionDisposition::Complete => {}
+            (MissionChange::Run(_, change), _) if is_progress(change) => {
+                scopes.extend(is_strict.then_some(RedScope::ActionClass(ActionClass::Land)));
+                if let RunChange::Checked(receipts) = change {
+                    let checks = receipts.iter().filter_map(|it| self.checks.get(it));
+                    rests_on.extend(checks.map(|it| vec![it.clone()]));
+                }
+            }
+            _ if !is_strict => return None,
+            (MissionChange::Spent(_), _) | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {
+            }
+            (
+                MissionChange::Confirmed(..)
+                | MissionChange::Proven(_)
+                | MissionChange::BranchUnblocked(_),
+                MissionBasis::Answer(_),
+            ) => return Some((what, only(&signer?), rests_on)),
+            _ => return None,
+        }
+        scopes.extend(signer.map(RedScope::Subject));
+        Some((what, Cover::Scopes(scopes), rests_on))
+    }
+
+    fn signer_of(&self, basis: &MissionBasis) -> Option<SubjectId> {
+        let signer = match basis {
+            MissionBasis::Journal => return None,
+            MissionBasis::Command(by) => &by.subject_id,
+            MissionBasis::Answer(it) => &self.passkeys.get(&it.assertion.key_id)?.subject_id,
+            MissionBasis::Reading(it) => {
+                let (RunnerEvidence::Receipt(signed)
+                | RunnerEvidence::Readback(signed)
+                | RunnerEvidence::Failure(signed)) = &it.evidence;
+                self.subjects.get(&signed.key)?
+            }
+        };
+        Some(signer.clone())
+    }
+}
+
+impl Mission {
+    fn new(scope: &MissionScopeV1) -> Mission {
+        Mission {
+            scope: scope.clone(),
+            agent: scope.first_agent.clone(),
+            principal: None,
+            confirmations: Vec::new(),
+            proof: None,
+            run: Vec::new(),
+            gates: BTreeMap::new(),
+            reviews: Vec::new(),
+        }
+    }
+
+    /// Takes a change. Returns the earlier results and approvals that it counts.
+    fn follow(&mut self, change: &MissionChange, signed: Option<Signed>) -> Results {
+        match change {
+            MissionChange::Opened => {
+                return vec![
+                    self.confirmations.clone(),
+                    Vec::from_iter(self.proof.take()),
+                ];
+            }
+            MissionChange::Advanced(_) => return vec![Vec::from_iter(self.proof.take())],
+            MissionChange::Confirmed(..) => self.confirmations.extend(signed),
+            MissionChange::Proven(_)
+            | MissionChange::Landed(_)
+            | MissionChange::BranchUnblocked(_) => self.proof = signed,
+            MissionChange::Run(_, RunChange::Delivered(_)) => self.run = Vec::from_iter(signed),
+            MissionChange::Run(_, RunChange::Approved(_)) => self.run.extend(signed),
+            MissionChange::Run(_, RunChange::Ended(..)) => self.run.clear(),
+            MissionChange::Assigned(agent) => {
+                let previous = std::mem::replace(&mut self.agent, agent.clone());
+                if !self.is_worker(agent) {
+                    self.principal = None;
+                } else if !self.is_worker(&previous) {
+                    self.principal = Some(previous);
+                }
+            }
+            _ => {}
+        }
+        if let MissionChange::Landed(_) = change {
+            self.run.clear();
+        }
+        Vec::new()
+    }
+
+    fn is_worker(&self, agent: &SubjectId) -> bool {
+        let steps = self.scope.steps.iter();
+        let mut work = steps.filter_map(|it| it.terms.work_optional.as_ref());
+        work.any(|it| it.workers.contains(agent))
+    }
+
+    fn places(&self) -> impl Iterator<Item = RedScope> {
+        self.scope.places.iter().cloned().map(RedScope::Repository)
+    }
+
+    /// The scopes whose stop covers a step of the mission.
+    fn scopes(&self, number: MissionNumber, is_strict: bool) -> BTreeSet<RedScope> {
+        let agents = self.principal.iter().chain([&self.agent]).cloned();
+        let mut scopes = BTreeSet::from([RedScope::Everything, RedScope::Mission(number.id())]);
+        scopes.extend(agents.map(RedScope::Subject));
+        if is_strict {
+            let mut steps = self.scope.steps.iter();
+            let is_release = steps.any(|it| it.terms.release_optional.is_some());
+            scopes.extend(is_release.then_some(RedScope::ActionClass(ActionClass::ReleasePromote)));
+            scopes.extend(self.places());
+        }
+        scopes
+    }
+}
+
+/// Whether a run or panel begins, or comes closer to its landing.
+fn is_progress(change: &RunChange) -> bool {
+    matches!(
+        change,
+        RunChange::Dispatched(_)
+            | RunChange::Started(_)
+            | RunChange::Delivered(_)
+            | RunChange::Checked(_)
+            | RunChange::Approved(_)
+            | RunChange::PanelOpened(_)
+    )
+}
+
+fn only(person: &SubjectId) -> Cover {
+    Cover::Scopes(BTreeSet::from([RedScope::Subject(person.clone())]))
+}

@@ -1,0 +1,39 @@
+//! All workloads run together under REDs of every scope, with resets and rollbacks, while leaders are killed.
+
+use std::time::Duration;
+
+use super::{another_leader, expect, first_leader};
+use crate::faults::Fault;
+use crate::history::Fact;
+use crate::liveness::settle;
+use crate::workload::{Counts, Workload};
+use crate::world::{Failure, World};
+
+/// How often the leader is killed, and for how long each one leads at most.
+const KILLS: u64 = 2;
+const TERM_MS_MAX: u64 = 20_000;
+const DRILL_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The invariants judge the stops. This function checks that the drill has not been empty.
+pub(super) async fn under_reds(world: &mut World) -> Result<Counts, Failure> {
+    let load = Workload::for_drill(world);
+    let mut rng = world.seed.rng("scenario");
+    for _ in 0..KILLS {
+        let term = Duration::from_millis(rng.below(TERM_MS_MAX));
+        world.run(term).await?;
+        let leader = first_leader(world).await?;
+        world.apply_fault(Fault::Kill(leader));
+        another_leader(world, leader).await?;
+        world.start(leader);
+    }
+    let is_over = |_: &World| (load.counts().of("drills") > 0).then_some(());
+    let what = "a RED has met each kind of work, and every stop is reset";
+    world.until(what, DRILL_TIMEOUT, is_over).await?;
+    settle(world, &load, &[]).await?;
+    let history = world.stage.history();
+    let is_rollback = |it: &Fact| *it == Fact::Other("rollback_ordered");
+    expect(history.facts.values().any(is_rollback), || {
+        "no RED has undone a landing".to_owned()
+    })?;
+    Ok(load.counts())
+}

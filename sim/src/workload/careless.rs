@@ -1,0 +1,578 @@
+//! Parties that never look for a stop, like agents that use the library without its checks. Each one sends whatever its
+//! work needs next, so only the journal can refuse.
+//!
+//! Each move follows from the present state. All signatures are real. This file sends nothing.
+
+use redlatch_journal::Authority;
+use redlatch_journal::authority::{EffectStage, Governance, Intent, IntentStage, TransactionStage};
+use redlatch_journal::mission::{Mission, NextAct};
+use redlatch_types::command::RawCommand;
+use redlatch_types::records::*;
+use redlatch_types::*;
+
+use super::Candidate;
+use super::checks::{CHECKED, check, check_receipt};
+use super::coordinator::build_claim;
+use super::evidence::manifest;
+use super::runs::{self, REVIEWER};
+use crate::goals::members::{admission, client};
+use crate::goals::terms::{amend_constitution, find_grant};
+use crate::goals::{Goal, NextStep};
+use crate::human_decisions::{Basis, LANDS};
+use crate::mission_acts::{self, MissionAct};
+use crate::organism::{GATE, Organism, PERSONS, REPOSITORY, agent_name, parse_name};
+use crate::policies::{RUNNER, passed_receipt};
+use crate::seed::Rng;
+
+/// The realm of calls and releases, and its gate.
+const REALM: &str = "ops";
+const EFFECTOR: &str = "effector";
+/// The agent of every mission, the one that lands outside missions, and the one that calls.
+pub(super) const PRINCIPAL: &str = "agent-1";
+const LANDER: &str = "agent-5";
+const CALLER: &str = "agent-6";
+/// Approves everything but resets. Another person answers about missions.
+const APPROVER: &str = PERSONS[1];
+
+/// A command, with its kind in words.
+pub(super) type Move = (String, RawCommand);
+
+/// The parties at one state.
+pub(super) struct Careless<'a> {
+    pub(super) organism: &'a Organism,
+    pub(super) state: &'a Authority,
+    pub(super) governance: &'a Governance,
+    pub(super) rng: &'a mut Rng,
+}
+
+/// A branch that needs the check. Releases come from `main`, and `topic` is free at times.
+fn branch(name: &str) -> GitRef {
+    GitRef {
+        repository: parse_name(REPOSITORY),
+        reference: Text::lossy(&format!("{CHECKED}{name}")),
+    }
+}
+
+fn named(kind: &str, command: RawCommand) -> Option<Move> {
+    Some((kind.to_owned(), command))
+}
+
+impl<'a> Careless<'a> {
+    /// The move of a random party. `None` if that party has nothing to do.
+    pub(super) fn any_move(&mut self) -> Option<Move> {
+        match self.rng.below(100) {
+            0..45 => self.advance_intent(|_| true),
+            45..80 => self.work_on_mission(),
+            80..88 => self.run_check(),
+            88..94 => self.land(),
+            94..96 => self.call(),
+            _ => self.roll_back(),
+        }
+    }
+
+    /// The change that every workload needs first: the effector's realm, and then the check.
+    pub(super) fn preparation(&self) -> Option<ActionPayload> {
+        if self.governance.repositories.is_empty() {
+            let added = RepositoryPayload {
+                repository: RepositoryV1 {
+                    name: parse_name(REALM),
+                    url: Text::lossy("simulated"),
+                },
+                gate: ClientIdentityV1 {
+                    subject_id: parse_name(EFFECTOR),
+                    actor_kind: ActorKind::Gate,
+                    public_key: self.organism.party_key(EFFECTOR).public_key(),
+                    scopes: vec![parse_name(REALM)],
+                    ..client(self.organism, 0, 0)
+                },
+                subjects: [PRINCIPAL, CALLER].map(parse_name).into(),
+            };
+            let change = SubjectPayload::AddRepository(Box::new(added));
+            return Some(ActionPayload::SubjectChange(Box::new(change)));
+        }
+        let has_check = !self.governance.constitution.checks.is_empty();
+        (!has_check).then(|| self.toggle_protection())
+    }
+
+    /// The operator proposes to admit an agent, or to protect or free `topic`.
+    pub(super) fn change_organism(&mut self) -> Option<Move> {
+        let mut subject = client(self.organism, self.governance.subjects.len() as u64, 1);
+        let (name, keys) = (subject.subject_id.as_str(), [subject.public_key]);
+        subject.admission_optional = Some(Box::new(admission(self.organism, "agent", name, &keys)));
+        let admit = SubjectPayload::Admit(Box::new(AdmitPayload {
+            subject,
+            human_keys: Vec::new(),
+            grant_optional: None,
+        }));
+        let payload = match self.rng.percent(50) {
+            true => ActionPayload::SubjectChange(Box::new(admit)),
+            false => self.toggle_protection(),
+        };
+        self.propose_change(payload)
+    }
+
+    /// The operator proposes the reset, once every stop is complete.
+    pub(super) fn reset(&mut self) -> Option<Move> {
+        match Goal::Reset.next_step(self.organism, self.state) {
+            NextStep::Change(it) if it.class() == ActionClass::ResetFrozen => {
+                self.propose_change(it)
+            }
+            _ => None,
+        }
+    }
+
+    /// The landing of the open release's commit.
+    pub(super) fn released_landing(&self) -> Option<&'a SovereignActionIntentV1> {
+        let commit = &self.state.open_candidate()?.manifest.commit;
+        let mut landings = self.landings_on(&branch("main")).into_iter();
+        landings.rfind(|it| it.payload.land().is_some_and(|it| it.new == *commit))
+    }
+
+    fn toggle_protection(&self) -> ActionPayload {
+        amend_constitution(self.governance, |it| {
+            let protected = ["main", "work", "new/"].map(|it| branch(it).reference);
+            let protection = ProtectionV1 {
+                repository: parse_name(REPOSITORY),
+                ref_prefixes: protected.into(),
+                allows_submodules: false,
+            };
+            it.protections = Vec::from_iter(it.protections.is_empty().then_some(protection));
+            it.checks = vec![check()];
+        })
+    }
+
+    fn propose_change(&mut self, payload: ActionPayload) -> Option<Move> {
+        self.check_idle(&payload.resource())?;
+        let kind = format!("{} freeze", payload.class());
+        Some((
+            kind,
+            self.organism.propose_change(self.state, payload, self.rng),
+        ))
+    }
+
+    /// The intents that can go on. A claim outlasts its epoch.
+    fn open_intents(&self) -> Vec<(&'a IntentDigest, &'a Intent)> {
+        let is_open = |it: &Intent| {
+            let is_current = it.intent.autonomy_epoch == self.governance.epoch.autonomy_epoch;
+            match self.effect_of(it) {
+                None | Some(EffectStage::Unclaimed) => is_current,
+                Some(effect) => matches!(effect, EffectStage::Claimed(..)),
+            }
+        };
+        let intents = self.state.unfinished_intents();
+        intents.filter(|(_, it)| is_open(it)).collect()
+    }
+
+    fn effect_of(&self, intent: &Intent) -> Option<&'a EffectStage> {
+        let IntentStage::InTransaction(id) = &intent.stage else {
+            return None;
+        };
+        match &self.state.transactions.get(id)?.stage {
+            TransactionStage::Committed(_, effect) => Some(effect),
+            TransactionStage::Prepared => None,
+        }
+    }
+
+    /// `None` while an intent on the resource is open.
+    fn check_idle(&self, resource: &ResourceRef) -> Option<()> {
+        let mut open = self.open_intents().into_iter();
+        open.all(|(_, it)| it.intent.payload.resource() != *resource)
+            .then_some(())
+    }
+
+    /// The landings that have moved a branch, also those that were undone. The latest one comes last.
+    fn landings_on(&self, branch: &GitRef) -> Vec<&'a SovereignActionIntentV1> {
+        let mut landed = Vec::from_iter(self.state.intents.values().filter(|it| {
+            it.intent
+                .payload
+                .land()
+                .is_some_and(|it| it.resource == *branch)
+                && matches!(
+                    self.effect_of(it),
+                    Some(EffectStage::Done(_) | EffectStage::RolledBack(_))
+                )
+        }));
+        landed.sort_by_key(|it| it.intent.expected_store_version);
+        landed.into_iter().map(|it| &it.intent).collect()
+    }
+
+    /// The commit that a branch has in the repository, also if the journal keeps no head for it.
+    fn head(&self, branch: &GitRef) -> Bytes {
+        let landed = || Some(&self.landings_on(branch).pop()?.payload.land()?.new);
+        let head = self.state.head_of(branch).or_else(landed);
+        head.cloned().unwrap_or_default()
+    }
+
+    /// A person, the coordinator or the executor takes an intent one step further.
+    pub(super) fn advance_intent(&mut self, is_wanted: fn(ActionClass) -> bool) -> Option<Move> {
+        let (organism, state) = (self.organism, self.state);
+        let mut open = self.open_intents();
+        open.retain(|(_, it)| is_wanted(it.intent.action));
+        let (digest, live) = self.rng.one_of(&open)?;
+        let (intent, resource) = (&live.intent, live.intent.payload.resource());
+        let (step, command) = match (&live.stage, self.effect_of(live)) {
+            (IntentStage::Frozen, _) => self.decide(*digest, intent)?,
+            (IntentStage::Authorized(it), _) => {
+                ("prepare", RawCommand::Prepare(*digest, it.capability.id()))
+            }
+            (IntentStage::InTransaction(id), None) => ("commit", RawCommand::Commit(*id)),
+            (IntentStage::InTransaction(id), Some(effect)) => {
+                let TransactionStage::Committed(marker, _) = &state.transactions.get(id)?.stage
+                else {
+                    return None;
+                };
+                let claim = build_claim(&resource, *id, marker.marker);
+                match (&intent.executor_subject_id_optional, effect) {
+                    (None, _) => ("activate", RawCommand::Activate(*id)),
+                    (Some(by), EffectStage::Unclaimed) => {
+                        ("claim", organism.claim_as(by.as_str(), &claim))
+                    }
+                    (Some(by), _) => {
+                        let head = intent.payload.swap()?.1.clone();
+                        (
+                            "report",
+                            organism.report_as(by.as_str(), &claim, marker.marker, head),
+                        )
+                    }
+                }
+            }
+        };
+        Some((format!("{} {step}", intent.action), command))
+    }
+
+    fn decide(
+        &mut self,
+        digest: IntentDigest,
+        intent: &SovereignActionIntentV1,
+    ) -> Option<(&'static str, RawCommand)> {
+        let (organism, state) = (self.organism, self.state);
+        if intent.required_authority_variant != AuthorityVariant::Human {
+            return Some((
+                "authorize",
+                organism.decide(state, digest, Basis::Votes, self.rng)?,
+            ));
+        }
+        if state.approvals_of(digest).next().is_some() {
+            let decision = organism.decide_by_persons(state, digest, Vec::new(), self.rng)?;
+            return Some(("authorize", decision));
+        }
+        let person = match intent.action {
+            ActionClass::ResetFrozen => self.rng.one_of(&PERSONS)?,
+            _ => APPROVER,
+        };
+        let asked = state.challenges.iter().find(|(_, it)| {
+            it.binding.intent_digest == digest && it.approver_subject_id.as_str() == person
+        });
+        Some(match asked {
+            Some((id, _)) => {
+                let approval = Box::new(organism.approve(state, *id)?);
+                ("approve", RawCommand::RecordApproval(approval))
+            }
+            None => (
+                "ask",
+                organism.ask_challenge(state, person, digest, self.rng),
+            ),
+        })
+    }
+
+    /// The gate moves a ref back.
+    fn roll_back(&mut self) -> Option<Move> {
+        let mut rollbacks = self.state.rollbacks.values();
+        let order = &rollbacks.find(|it| it.answer.is_none())?.order;
+        let outcome = EffectOutcomeV1 {
+            transaction_id: order.transaction_id,
+            marker: order.marker,
+            claim_digest: order.digest(),
+            outcome: OutcomeKind::Done,
+            observed_head: order.old.clone(),
+            detail: Text::lossy("simulated"),
+            result_optional: None,
+        };
+        let signed = Envelope::seal(
+            self.organism.scope(),
+            &self.organism.party_key(GATE),
+            &outcome,
+        );
+        named("rollback", RawCommand::ReportOutcome(signed))
+    }
+
+    fn sign(&mut self, name: &str, payload: &impl Canonical) -> (Envelope, Bytes) {
+        let kind = match name {
+            RUNNER => ActorKind::Runner,
+            _ => ActorKind::Agent,
+        };
+        let (now, key) = (self.state.clock.state_time, EventId(self.rng.digest()));
+        let payload = payload.to_canonical();
+        let signed = self.organism.originate_as(name, kind, now, key, &payload);
+        (signed, Bytes(payload))
+    }
+
+    /// Proposes an effect. Persons decide, unless the agent still has its grant for landings.
+    fn propose(
+        &mut self,
+        agent: &str,
+        payload: ActionPayload,
+        change: impl FnOnce(&mut ProposalV1),
+    ) -> Option<Move> {
+        let (resource, is_landing) = (payload.resource(), payload.land().is_some());
+        self.check_idle(&resource)?;
+        let grant =
+            find_grant(self.governance, agent).filter(|it| is_landing && it.max_tier >= LANDS);
+        let version = self.state.resources.get(&resource.id());
+        let (now, kind) = (self.state.clock.state_time, payload.class());
+        let mut proposal = ProposalV1 {
+            audience: parse_name(resource.realm()),
+            payload,
+            applicable_grant_id: grant.map(AutonomyGrantV1::id),
+            asks_persons_optional: (is_landing && grant.is_none()).then_some(true),
+            expected_store_version: version.map_or(0, |it| it.store_version),
+            ..self.organism.proposal(1, now, EventId(Digest::ZERO))
+        };
+        if !is_landing {
+            proposal.executor_subject_id_optional = Some(parse_name(EFFECTOR));
+            proposal.rollback = RollbackPlan::FreezeRef;
+        }
+        change(&mut proposal);
+        let (signed, bytes) = self.sign(agent, &proposal);
+        Some((
+            format!("{kind} freeze"),
+            RawCommand::FreezeIntent(signed, bytes),
+        ))
+    }
+
+    /// The head of an effector's resource.
+    fn value(&self, resource: &ExternalResource) -> Bytes {
+        let id = ResourceRef::External(resource.clone()).id();
+        let known = self.state.resources.get(&id);
+        known.and_then(|it| it.head.clone()).unwrap_or_default()
+    }
+
+    fn call(&mut self) -> Option<Move> {
+        let resource = ExternalResource {
+            realm: parse_name(REALM),
+            path: Text::lossy(&format!("{CALLS}deploy")),
+        };
+        let call = CallV1 {
+            action: parse_name("deploy"),
+            definition_digest: Digest::of(b"definition"),
+            arguments: Vec::new(),
+            inputs: Vec::new(),
+        };
+        let payload = CallPayload::new(resource.clone(), self.value(&resource), call);
+        self.propose(CALLER, ActionPayload::Call(Box::new(payload)), |_| {})
+    }
+
+    /// Lands on `main`, on `topic`, or on a new branch that begins at `topic`. `main` rests during its release.
+    fn land(&mut self) -> Option<Move> {
+        let topic = branch("topic");
+        let base = BaseV1 {
+            head: self.head(&topic),
+            reference: topic.reference.clone(),
+        };
+        let resource = match self.rng.below(3) {
+            0 if self.state.open_candidate().is_none() => branch("main"),
+            1 if !base.head.0.is_empty() => branch(&format!("new/{}", Digest::of(&base.head.0))),
+            _ => topic,
+        };
+        let (old, is_new) = (
+            self.head(&resource),
+            resource.reference.as_str().contains("new/"),
+        );
+        let known = self.state.resources.get(&resource.id());
+        // The agent tries the same commit until the ref has moved.
+        let commit = (
+            resource.clone(),
+            known.map(|it| it.store_version),
+            old.clone(),
+        );
+        let new = Bytes(Digest::of(&commit.to_canonical()).0[..20].to_vec());
+        let base = (is_new && old.0.is_empty()).then_some(base);
+        self.check_and_land(LANDER, LandPayload { resource, old, new }, base, None)
+    }
+
+    /// Requests the check of a landing, or proposes the landing with whatever result the journal has.
+    fn check_and_land(
+        &mut self,
+        agent: &str,
+        land: LandPayload,
+        base: Option<BaseV1>,
+        mission: Option<MissionNumber>,
+    ) -> Option<Move> {
+        let request = CheckRequestV1 {
+            land: land.clone(),
+            base_optional: base.clone(),
+            definition_digest: check().digest(),
+            pull_request_optional: None,
+        };
+        let Some(job) = self.state.checks.get(&request.job_id()) else {
+            let (signed, bytes) = self.sign(agent, &request);
+            return named("request", RawCommand::RequestCheck(signed, bytes));
+        };
+        let receipt = job.result.as_ref()?.receipt.evidence_digest();
+        self.propose(agent, ActionPayload::Land(land), |it| {
+            (it.evidence, it.base_optional) = (vec![receipt], base);
+            it.mission_id_optional = mission.map(|it| it.id());
+        })
+    }
+
+    fn run_check(&mut self) -> Option<Move> {
+        let jobs = Vec::from_iter(self.state.checks.values().filter(|it| it.result.is_none()));
+        let job = self.rng.one_of(&jobs)?;
+        let asked = CheckJobV1 {
+            request: job.request.clone(),
+            check: check(),
+            url_optional: None,
+            blocks: Vec::new(),
+        };
+        let receipt = check_receipt(self.organism, &asked, job.request_id, Candidate::Good);
+        named("check", RawCommand::ReportCheck(receipt))
+    }
+
+    fn act(&mut self, kind: &str, agent: &str, command: &MissionCommandV1) -> Option<Move> {
+        let (signed, bytes) = self.sign(agent, command);
+        named(kind, RawCommand::Mission(signed, bytes))
+    }
+
+    fn work_on_mission(&mut self) -> Option<Move> {
+        let missions = self.state.missions.as_ref();
+        let Some((&number, mission)) = missions.and_then(|it| it.live.first_key_value()) else {
+            return self.draft(missions.map_or(MissionNumber(0), |it| it.last).next());
+        };
+        let command = |head, act| MissionCommandV1 {
+            mission: number,
+            head,
+            act,
+        };
+        let agent = mission.agent.as_str();
+        if self.state.open_candidate().is_some_and(|it| it.is_undone) && self.rng.percent(20) {
+            let give_up = MissionActV1::GiveUp(Text::lossy("simulated"));
+            return self.act("give up", agent, &command(mission.head, give_up));
+        }
+        match self.state.mission_next_act(number)? {
+            NextAct::Run | NextAct::Clean => {
+                let (kind, by, id, act) = match self.run(mission)? {
+                    Ok(act) => act,
+                    Err(land) => return self.check_and_land(agent, land, None, Some(number)),
+                };
+                self.act(kind, &by, &command(0, MissionActV1::Run(id, Box::new(act))))
+            }
+            NextAct::Land if self.state.open_candidate().is_some() => self.release(),
+            NextAct::Land => {
+                let resource = GitRef {
+                    reference: mission_acts::reference(number),
+                    ..branch("")
+                };
+                let (old, new) = (self.head(&resource), Candidate::Good.landing(self.rng).new);
+                let land = ActionPayload::Land(LandPayload { resource, old, new });
+                self.propose(agent, land, |it| it.mission_id_optional = Some(number.id()))
+            }
+            next => match self.organism.next_mission_act(self.state, 0, self.rng)? {
+                MissionAct::Send(it @ RawCommand::VerifyMission(_)) => named("prove", it),
+                MissionAct::Send(it @ RawCommand::AnswerMission(_)) => named(next.word(), it),
+                MissionAct::Send(it) => named("mission", it),
+                MissionAct::Land(_) => None,
+            },
+        }
+    }
+
+    /// Two of three missions release one of the last two commits of `main`. The others land on a free
+    /// ref, and have readbacks, branches and a run.
+    fn draft(&mut self, mission: MissionNumber) -> Option<Move> {
+        let landings = self.landings_on(&branch("main"));
+        let last = &landings[landings.len().saturating_sub(2)..];
+        let brief = match mission.0 % 3 != 1 {
+            true => {
+                let landing = self.rng.one_of(last)?;
+                let mut manifest = manifest();
+                (manifest.terms.branch, manifest.terms.realm) = (branch("main"), parse_name(REALM));
+                manifest.commit = landing.payload.land()?.new.clone();
+                manifest.created_at = mission.0;
+                manifest.brief(parse_name(PRINCIPAL), None)
+            }
+            false => {
+                let mut brief = runs::brief(1);
+                let proven_steps = mission_acts::brief(mission).steps.into_iter().take(3);
+                brief.steps.splice(..0, proven_steps);
+                brief
+            }
+        };
+        let (head, act) = (0, MissionActV1::New(Box::new(brief)));
+        self.act("draft", PRINCIPAL, &MissionCommandV1 { mission, head, act })
+    }
+
+    /// The next report about a run: its kind, its signer, the run and the act. `Err` has the landing that is due.
+    fn run(&mut self, mission: &Mission) -> Option<Result<Report, LandPayload>> {
+        let run = mission.open_run();
+        let executing = run.filter(|it| it.phase == RunPhase::Executing);
+        if let Some((id, worker)) = mission.work.uncleaned.first_key_value()
+            && executing.is_none_or(|it| it.id != *id)
+        {
+            return Some(Ok(("clean", worker.to_string(), *id, RunActV1::Clean)));
+        }
+        let (run, worker) = (run?, mission.agent.to_string());
+        let (kind, by, act) = match run.phase {
+            RunPhase::Dispatching => {
+                let head = self.state.head_of(&run.terms.branch).cloned();
+                (
+                    "start",
+                    worker,
+                    RunActV1::Start(head.unwrap_or(Bytes(vec![1; 20]))),
+                )
+            }
+            RunPhase::Executing => {
+                let commit = Candidate::Good.landing(self.rng).new;
+                (
+                    "deliver",
+                    worker,
+                    RunActV1::Deliver(commit, DebriefV1::default()),
+                )
+            }
+            RunPhase::Review => {
+                let review = runs::review(run, ReviewVerdict::Approve)?;
+                ("review", agent_name(REVIEWER), review)
+            }
+            _ => return run.landing().map(Err),
+        };
+        Some(Ok((kind, by, run.id, act)))
+    }
+
+    /// The next gate, the review, or the next promotion.
+    fn release(&mut self) -> Option<Move> {
+        let candidate = self.state.open_candidate()?;
+        let (mission, manifest) = (candidate.mission, &candidate.manifest);
+        let mut gates = manifest.terms.gates.iter();
+        let (kind, by, act) = match gates.find(|it| !candidate.gates.contains_key(&it.name)) {
+            Some(gate) => {
+                let receipt = GateReceiptV1 {
+                    gate_id: gate.name.clone(),
+                    artifact_digests: manifest.file_digests(),
+                    ..passed_receipt(manifest.digest())
+                };
+                (
+                    "gate",
+                    RUNNER.to_owned(),
+                    EvidenceActV1::Gate(mission, Box::new(receipt)),
+                )
+            }
+            None if candidate.reviews.is_empty() => {
+                let review = runs::review_with(ReviewVerdict::Approve);
+                let act = EvidenceActV1::Review(mission, manifest.digest(), review);
+                ("verdict", agent_name(REVIEWER), act)
+            }
+            None => {
+                let mut channels = ReleaseChannel::ALL.iter();
+                let channel = channels.find(|it| !candidate.promoted.contains_key(it))?;
+                let resource = manifest.terms.resource(*channel);
+                let (old, new) = (self.value(&resource), manifest.head());
+                let payload = ActionPayload::ReleasePromote(SwapPayload { resource, old, new });
+                return self.propose(PRINCIPAL, payload, |it| {
+                    it.mission_id_optional = Some(mission.id());
+                });
+            }
+        };
+        let (signed, bytes) = self.sign(&by, &act);
+        named(kind, RawCommand::Evidence(signed, bytes))
+    }
+}
+
+type Report = (&'static str, String, Digest, RunActV1);

@@ -1,0 +1,259 @@
+//! A drill: an officer raises REDs in the middle of the work of [`Careless`] parties, and persons reset them.
+//!
+//! ```text
+//!   random moves ─▶ RED, the move that it aims at, RED ─▶ random moves under the stop ─▶ reset ─▶ …
+//! ```
+//!
+//! The officer uses each of [`AIMS`] once, in the order in which the seed offers them. Other REDs have random scopes.
+
+use std::time::Duration;
+
+use redlatch_journal::Authority;
+use redlatch_link::world::sleep;
+use redlatch_types::Digest;
+use redlatch_types::command::RawCommand;
+use redlatch_types::records::RedScope;
+
+use super::careless::{Careless, Move, PRINCIPAL};
+use super::missions::keep_stop_path_proven;
+use super::{Workload, activate, sign_and_deliver_red};
+use crate::goals::NextStep;
+use crate::goals::terms::{find_grant, restoration};
+use crate::human_decisions::LANDS;
+use crate::organism::Outbox;
+use crate::seed::Rng;
+use crate::trace::Who;
+use crate::world::World;
+
+/// A kind of move, the scopes of the REDs directly before it, and of those directly after it.
+///
+/// `mission` is the live mission, and `intent` is a prepared one. `rollback` undoes the landing of the open release.
+type Aim = (&'static str, &'static str, &'static str);
+
+const AIMS: [Aim; 36] = [
+    ("request", "repository:repo", ""),
+    ("check", "subject:runner", ""),
+    ("check", "", "subject:runner"),
+    ("land freeze", "subject:runner", ""),
+    ("land approve", "", "subject:colleague"),
+    ("land authorize", "everything", ""),
+    ("land prepare", "action:land", ""),
+    ("land commit", "intent", ""),
+    ("land claim", "subject:gate", ""),
+    ("external_effect approve", "subject:colleague", ""),
+    ("external_effect authorize", "subject:agent-6", ""),
+    ("external_effect prepare", "action:external_effect", ""),
+    ("external_effect commit", "repository:ops", ""),
+    ("external_effect claim", "subject:effector", ""),
+    ("subject_change activate", "subject:agent-5", ""),
+    (
+        "mission",
+        "subject:person subject:colleague subject:manager",
+        "",
+    ),
+    ("confirm", "subject:person", ""),
+    ("confirm", "mission", "subject:person"),
+    ("confirm", "repository:repo", "subject:runner"),
+    ("judge", "subject:person", ""),
+    ("judge", "mission", "subject:person"),
+    ("prove", "subject:runner", ""),
+    ("prove", "repository:repo", ""),
+    ("start", "subject:agent-2", ""),
+    ("deliver", "subject:agent-1", ""),
+    ("review", "subject:agent-4", ""),
+    ("review", "", "subject:agent-4"),
+    ("gate", "action:release_promote", ""),
+    ("gate", "", "subject:runner"),
+    ("verdict", "subject:agent-4", ""),
+    ("verdict", "", "subject:agent-4"),
+    ("release_promote freeze", "rollback", ""),
+    ("release_promote authorize", "mission", ""),
+    ("release_promote prepare", "subject:runner", ""),
+    ("release_promote commit", "repository:repo", ""),
+    ("release_promote claim", "repository:ops", ""),
+];
+
+/// In how many of a hundred rounds the REDs of any aim meet any move.
+const RANDOM_PERCENT: u64 = 20;
+/// How many turns the parties get under a complete stop, before the reset is proposed.
+const TURNS: u64 = 15;
+/// After one of this many resets the operator changes the organism.
+const RESETS_PER_CHANGE: u64 = 5;
+/// A change has this many steps after its freeze.
+const CHANGE_STEPS: u64 = 6;
+const TURN_PAUSE: Duration = Duration::from_millis(5);
+/// The further pause between two turns while a stop is not complete.
+const STOP_PAUSE: Duration = Duration::from_millis(80);
+
+struct Drill {
+    load: Workload,
+    outbox: Outbox,
+    rng: Rng,
+    /// The aims that are left.
+    aims: Vec<Aim>,
+    /// The kind of the move that the last RED has met.
+    raced: String,
+}
+
+impl Workload {
+    /// Starts the drill. The counter `drills` rises when every aim is used and every stop is reset.
+    pub(crate) fn for_drill(world: &World) -> Workload {
+        let load = Workload::idle(world);
+        world.spawn(keep_stop_path_proven(load.clone()));
+        load.start_actuator(world);
+        let drill = Drill {
+            load: load.clone(),
+            outbox: load.stage.organism.outbox(),
+            rng: load.rng("drill"),
+            aims: AIMS.into(),
+            raced: String::new(),
+        };
+        world.spawn(drill.run());
+        load
+    }
+}
+
+impl Drill {
+    async fn run(mut self) {
+        activate(self.load.clone()).await;
+        let (load, rng) = (self.load.clone(), self.rng.clone());
+        let prepare = |state: &Authority| {
+            let change = careless(&load, state, &mut rng.clone()).map(|it| it.preparation());
+            change.map_or(NextStep::Wait, |it| {
+                it.map_or(NextStep::Done, NextStep::Change)
+            })
+        };
+        load.change_until_done(prepare, &mut self.rng).await;
+        for round in 1.. {
+            self.work_until_red().await;
+            while self.holds(|it| it.pending_latches().next().is_some()) {
+                self.turn(|it| it.any_move()).await;
+                sleep(STOP_PAUSE).await;
+            }
+            for _ in 0..TURNS {
+                self.turn(|it| it.any_move()).await;
+            }
+            self.raced.clear();
+            while self.holds(|it| !it.grounds.is_empty()) {
+                self.turn(|it| it.reset().or_else(|| govern(it))).await;
+            }
+            load.count("resets");
+            if self.aims.is_empty() {
+                break;
+            }
+            if round % RESETS_PER_CHANGE == 0 {
+                self.turn(|it| it.change_organism()).await;
+                for _ in 0..CHANGE_STEPS {
+                    self.turn(govern).await;
+                }
+            }
+        }
+        // Every scenario ends with a proposal of this agent.
+        let restore = |state: &Authority| {
+            let grant = state
+                .governance
+                .as_ref()
+                .and_then(|it| find_grant(it, PRINCIPAL));
+            grant.map_or(NextStep::Wait, |it| restoration(it, LANDS))
+        };
+        load.change_until_done(restore, &mut self.rng).await;
+        load.count("drills");
+    }
+
+    /// True also while no node leads.
+    fn holds(&self, condition: fn(&Authority) -> bool) -> bool {
+        self.load.read_state(|it| Some(condition(it))) != Some(false)
+    }
+
+    /// A move that the officer still aims at waits for its own round.
+    async fn turn(&mut self, choose: fn(&mut Careless<'_>) -> Option<Move>) {
+        if let Some((kind, command)) = self.choose(choose).await
+            && (kind == self.raced || self.aims.iter().all(|it| it.0 != kind))
+        {
+            self.send(&kind, command).await;
+        }
+    }
+
+    async fn choose<T>(&mut self, choose: impl Fn(&mut Careless<'_>) -> Option<T>) -> Option<T> {
+        sleep(TURN_PAUSE).await;
+        let (load, rng) = (&self.load, &mut self.rng);
+        load.read_state(|state| choose(&mut careless(load, state, rng)?))
+    }
+
+    async fn send(&self, kind: &str, command: RawCommand) {
+        self.load
+            .stage
+            .note(Who::World, format_args!("tries: {kind}"));
+        let answer = self.load.propose_until_answered(command).await;
+        self.load.count(answer.map_or("refused", |_| "accepted"));
+    }
+
+    async fn work_until_red(&mut self) {
+        let (mut reds, is_random) = (0, self.rng.percent(RANDOM_PERCENT));
+        while reds == 0 {
+            let Some((kind, command)) = self.choose(|it| it.any_move()).await else {
+                continue;
+            };
+            let aims = Vec::from_iter((0..self.aims.len()).filter(|it| self.aims[*it].0 == kind));
+            let (_, before, after) = match self.rng.one_of(&aims) {
+                Some(aim) => self.aims.remove(aim),
+                None if is_random => self.rng.one_of(&AIMS).unwrap_or_default(),
+                None => Aim::default(),
+            };
+            reds += self.raise(before).await;
+            self.send(&kind, command).await;
+            reds += self.raise(after).await;
+            self.raced = kind;
+        }
+    }
+
+    /// Returns how many of the REDs were possible.
+    async fn raise(&mut self, scopes: &str) -> u64 {
+        let mut raised = 0;
+        for word in scopes.split_whitespace() {
+            let (load, rng) = (&self.load, &mut self.rng);
+            let find = |state: &Authority| Some(scope(word, &careless(load, state, rng)?));
+            let Some((scope, plan)) = load.wait_for(find).await else {
+                continue;
+            };
+            self.outbox.rollback_plan = plan;
+            sign_and_deliver_red(load, &mut self.outbox, scope, None, rng).await;
+            raised += 1;
+        }
+        raised
+    }
+}
+
+/// The next step of a reset, or of another change of the organism.
+fn govern(parties: &mut Careless<'_>) -> Option<Move> {
+    parties.advance_intent(|it| !it.is_operational())
+}
+
+fn careless<'a>(
+    load: &'a Workload,
+    state: &'a Authority,
+    rng: &'a mut Rng,
+) -> Option<Careless<'a>> {
+    Some(Careless {
+        organism: &load.stage.organism,
+        state,
+        governance: state.governance.as_ref()?,
+        rng,
+    })
+}
+
+/// The scope for a word of an aim, and the rollback plan if the RED undoes a landing.
+fn scope(word: &str, parties: &Careless<'_>) -> Option<(RedScope, Option<Digest>)> {
+    let state = parties.state;
+    let scope = match word {
+        "mission" => RedScope::Mission(state.missions.as_ref()?.last.id()),
+        "intent" => RedScope::Intent(state.prepared_transactions().next()?.2.intent.digest()),
+        "rollback" => {
+            let landing = parties.released_landing()?;
+            let plan = landing.rollback.digest(&landing.payload);
+            return Some((RedScope::Intent(landing.digest()), Some(plan)));
+        }
+        _ => word.parse().expect("an aim names a scope"),
+    };
+    Some((scope, None))
+}
