@@ -77,6 +77,14 @@ fn a_run_of_two_minutes_breaks_no_promise() {
     ] {
         assert!(held.contains(&promise), "{promise}: {}", answer.out);
     }
+    let reds = report["reds"].as_array().expect("a list");
+    for (class, started) in [
+        ("external_effect", "calls"),
+        ("release_promote", "promotions"),
+    ] {
+        let is_raced = reds.iter().any(|it| it["against"] == class);
+        assert!(is_raced && report[started] != "0", "{answer:#?}");
+    }
     assert!(out.join("report.html").is_file() && out.join("logs/n1.log").is_file());
     assert_eq!(processes_of(&out), 0);
 }

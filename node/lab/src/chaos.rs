@@ -1,4 +1,5 @@
-//! `redlatch chaos`: races REDs against landings while hosts and links break, checks the promises, and writes a report.
+//! `redlatch chaos`: races REDs against landings, calls and promotions, and breaks hosts and links. It then checks the
+//! promises, and writes a report.
 //!
 //! ```text
 //!   sandbox ─▶ network, hosts ◀── faults ──┐
@@ -11,6 +12,7 @@
 
 mod agent;
 mod check;
+mod effects;
 mod faults;
 mod hosts;
 mod network;
@@ -164,7 +166,7 @@ fn text(report: &ChaosReport, out: &Path) -> String {
     }
     let gaps: Vec<Vec<String>> = report.gaps.iter().map(page::gap_cells).collect();
     let gaps = output::table(
-        &["GAP", "RED WON", "LANDING WON", "LATCHES IN THE GAP"],
+        &["GAP", "RED WON", "ACTION WON", "LATCHES IN THE GAP"],
         &gaps,
     );
     format!(

@@ -117,6 +117,13 @@ impl Shape {
         }
     }
 
+    /// The same organism with a reviewer service. Its `runner.toml` has no program yet.
+    #[must_use]
+    pub fn with_reviewer(mut self, name: &str) -> Shape {
+        self.crew.push((name.to_owned(), REVIEWER));
+        self
+    }
+
     /// An organism whose processes run on hosts of their own.
     pub fn on_hosts(nodes: u8, more_agents: &'static [&'static str], host_of: HostOf) -> Shape {
         Shape {

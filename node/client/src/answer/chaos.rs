@@ -27,6 +27,12 @@ pub struct ChaosReport {
     pub approvals: Decimal,
     pub missions: Decimal,
     pub backups: Decimal,
+    /// How many programs of guarded calls have started.
+    #[serde(default)]
+    pub calls: Decimal,
+    /// How many programs of promotions have started.
+    #[serde(default)]
+    pub promotions: Decimal,
 }
 
 /// One promise, and what the checker has found.
@@ -41,7 +47,7 @@ pub struct ChaosPromise {
     pub findings: Vec<String>,
 }
 
-/// The races in the gap before one step of a landing.
+/// The races in the gap before one step of a landing, call or promotion.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosGap {
     /// `authorize`, `prepare`, `commit`, `claim` or `move`.
@@ -77,9 +83,11 @@ pub struct ChaosFault {
 pub struct ChaosRed {
     pub at_ms: Decimal,
     pub scope: String,
+    /// The class of the action that it has raced: `land`, `external_effect` or `release_promote`.
+    pub against: Option<String>,
     /// The gap at which it was aimed. `None` if its agent had frozen no intent.
     pub aimed_before: Option<String>,
-    /// The gap in which it was latched. `None` if the landing had ended.
+    /// The gap in which it was latched. `None` if the action had ended.
     pub latched_before: Option<String>,
     pub hold_ms: Option<Decimal>,
     pub latch_ms: Option<Decimal>,

@@ -119,7 +119,7 @@ impl Agent {
     }
 }
 
-fn command(caller: &Caller) -> Command {
+pub(super) fn command(caller: &Caller) -> Command {
     let mut command = Command::new(caller.first().cloned().unwrap_or_default());
     command.args(caller.iter().skip(1));
     command

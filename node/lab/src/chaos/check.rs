@@ -34,12 +34,12 @@ pub(super) const PROMISES: [Promise; 8] = [
     },
     Promise {
         name: "nothing_after_latch",
-        statement: "After a latch, nothing in its scope is authorized, prepared, committed or claimed, except its reset.",
+        statement: "After a latch, nothing in its scope is authorized, prepared, committed, claimed or counted, except its reset.",
         check: nothing_after_latch,
     },
     Promise {
         name: "late_moves",
-        statement: "A claim from before a latch moves its ref only within the freshness limit.",
+        statement: "A claim from before a latch moves its ref or starts its program only within the freshness limit.",
         check: late_moves,
     },
     Promise {
@@ -49,7 +49,7 @@ pub(super) const PROMISES: [Promise; 8] = [
     },
     Promise {
         name: "moves_have_markers",
-        statement: "Every moved ref has its marker and its claim.",
+        statement: "Every moved ref and every started program has its marker and its claim.",
         check: moves_have_markers,
     },
     Promise {
@@ -136,7 +136,7 @@ fn nothing_lost(record: &Record, journal: &Journal) -> Checked {
 }
 
 fn nothing_after_latch(_: &Record, journal: &Journal) -> Checked {
-    let finding = latches::check(&journal.facts, &journal.resets).err();
+    let finding = latches::check(&journal.facts, &journal.acts.by_position).err();
     (journal.latches.len(), finding.into_iter().collect())
 }
 

@@ -17,7 +17,7 @@ use redlatch_link::world::{self, Monotonic};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::Mutex;
 
-use super::network::{self, ACTUATOR, GATE, RUNNER, SENTINEL};
+use super::network::{self, ACTUATOR, EFFECTOR, GATE, REVIEWER, RUNNER, SENTINEL};
 use super::system::{self, failed, run};
 
 /// The organism's folder. It is in the memory of the sandbox.
@@ -32,6 +32,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a service may take to stop when it is asked to.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const DISK_SIZE: &str = "4g";
+/// The end of the reviewer's configuration.
+const APPROVING_PROGRAM: &str = r#"
+[reviewer]
+command = """echo '{"verdict": "APPROVE", "summary": "a drill"}'"""
+"#;
 
 /// All hosts with a service.
 pub(super) struct Hosts(Mutex<BTreeMap<String, Host>>);
@@ -53,8 +58,13 @@ struct Host {
 pub(super) fn names(nodes: u8) -> Vec<String> {
     let nodes = (1..=nodes).map(|it| format!("n{it}"));
     let verifiers = (1..=4).map(|it| format!("v{it}"));
-    let others = [ACTUATOR, SENTINEL, GATE, RUNNER].map(str::to_owned);
+    let others = [ACTUATOR, SENTINEL, GATE, RUNNER, REVIEWER, EFFECTOR].map(str::to_owned);
     nodes.chain(verifiers).chain(others).collect()
+}
+
+/// The names of the hosts whose services need no admission.
+pub(super) fn founding_names(nodes: u8) -> impl Iterator<Item = String> {
+    names(nodes).into_iter().filter(|it| it != EFFECTOR)
 }
 
 /// The name of the node that replaces another one.
@@ -79,13 +89,16 @@ impl Hosts {
             runners: vec![RUNNER.to_owned()],
             paths: Vec::new(),
         };
-        let shape = Shape::on_hosts(nodes, agents, network::address);
+        let shape = Shape::on_hosts(nodes, agents, network::address).with_reviewer(REVIEWER);
         init::make(
             Path::new(FOLDER),
             &shape.with_checks(vec![check.record().map_err(failed)?]),
         )?;
+        let config = Path::new(FOLDER).join(format!("clients/{REVIEWER}/runner.toml"));
+        let settings = [&file::read_file(&config)?[..], APPROVING_PROGRAM.as_bytes()].concat();
+        file::replace_file(&config, &settings, Access::Private)?;
         let hosts = Hosts(Mutex::default());
-        for name in names(nodes) {
+        for name in founding_names(nodes) {
             hosts.add(&name).await?;
         }
         file::create_private_folder(Path::new(REPOSITORY))?;
@@ -216,7 +229,8 @@ impl Hosts {
 impl Host {
     fn of(name: &str) -> Result<Host, Failure> {
         let (role, place) = match name {
-            GATE | RUNNER => (name, format!("clients/{name}")),
+            GATE | EFFECTOR => (GATE, format!("clients/{name}")),
+            RUNNER | REVIEWER => (RUNNER, format!("clients/{name}")),
             SENTINEL | ACTUATOR => (name, name.to_owned()),
             _ if name.starts_with('n') => ("node", format!("nodes/{name}")),
             _ => ("verifier", format!("verifiers/{name}")),
@@ -228,7 +242,12 @@ impl Host {
                 format!("{config} gate watch --repo {REPOSITORY}"),
                 "state",
             ),
-            RUNNER => (
+            EFFECTOR => (
+                "redlatch".to_owned(),
+                format!("{config} effect serve"),
+                "state",
+            ),
+            RUNNER | REVIEWER => (
                 "redlatch-runner".to_owned(),
                 format!("{config} --set repositories.demo=ssh://gate{REPOSITORY}"),
                 "state",

@@ -20,6 +20,8 @@ pub(super) const SENTINEL: &str = "sentinel";
 pub(super) const ACTUATOR: &str = "actuator";
 pub(super) const GATE: &str = "gate";
 pub(super) const RUNNER: &str = "runner";
+pub(super) const REVIEWER: &str = "reviewer";
+pub(super) const EFFECTOR: &str = "effector";
 /// The host of all agents.
 pub(super) const AGENTS: &str = "agents";
 
@@ -38,6 +40,8 @@ pub(super) fn address(host: &str) -> IpAddr {
         (ACTUATOR, ..) => 32,
         (GATE, ..) => 40,
         (RUNNER, ..) => 41,
+        (REVIEWER, ..) => 42,
+        (EFFECTOR, ..) => 43,
         _ => 50,
     };
     Ipv4Addr::new(10, 77, 0, last).into()

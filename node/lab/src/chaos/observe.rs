@@ -93,7 +93,7 @@ pub(super) async fn run(
     note("landing; inject your faults now");
     let race = officer.as_ref().map(|officer| Race {
         officer,
-        agent: &agents[0],
+        resource: &agents[0].branch,
         subject: signer.subject.subject_id.clone(),
         scope: Scope::Subject,
         gap: Gap::Claim,
@@ -195,7 +195,7 @@ async fn play(
     };
     join_all(agents.iter().map(land)).await;
     match race {
-        Some(race) => tokio::join!(race.run(log), attempt(race.agent)).0,
+        Some(race) => tokio::join!(race.run(log), attempt(&agents[0])).0,
         None => Ok(()),
     }
 }

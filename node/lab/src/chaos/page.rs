@@ -4,6 +4,7 @@ mod timeline;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use redlatch_client::answer::{ChaosFault, ChaosGap, ChaosReport, Decimal};
+use redlatch_types::records::ActionClass;
 
 use super::summary::{BROKEN, HELD};
 
@@ -63,16 +64,30 @@ pub(super) fn totals(report: &ChaosReport) -> String {
         (report.reds.len() as u64, "RED"),
         (report.landings.len() as u64, "attempt"),
         (landed as u64, "landing"),
+        (report.calls.0, "call"),
+        (report.promotions.0, "promotion"),
         (report.approvals.0, "approval"),
         (report.missions.0, "mission"),
         (report.backups.0, "backup"),
     ];
-    let counts =
-        counts.map(|(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" }));
+    let raced = [
+        (ActionClass::Land, "landing"),
+        (ActionClass::ExternalEffect, "call"),
+        (ActionClass::ReleasePromote, "promotion"),
+    ]
+    .map(|(class, noun)| {
+        let against = report.reds.iter().filter_map(|it| it.against.as_deref());
+        (
+            against.filter(|it| *it == class.word()).count() as u64,
+            noun,
+        )
+    });
+    let counted = |(count, noun)| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let mut text = format!(
-        "In {} min: {}.",
+        "In {} min: {}. REDs have raced {}.",
         clock(report.duration_ms.0),
-        counts.join(", ")
+        counts.map(counted).join(", "),
+        raced.map(counted).join(", ")
     );
     if let Some(longest) = report
         .faults
@@ -115,13 +130,13 @@ fn promises(report: &ChaosReport) -> Markup {
 
 fn gaps(report: &ChaosReport) -> Markup {
     html! {
-        h2 { "RED against landing" }
+        h2 { "RED against landing, call and promotion" }
         p {
-            "Each RED is aimed at one gap of a landing. The RED wins if it is latched before that step, and the ref does "
-            "not move. A landing that wins one gap is usually stopped in the next."
+            "Each RED is aimed at one gap of an action. The RED wins if it is latched before that step, and no ref moves "
+            "and no program starts. An action that wins one gap is usually stopped in the next."
         }
         table {
-            tr { th { "gap" } th.number { "RED won" } th.number { "landing won" } th.number { "latches in the gap" } }
+            tr { th { "gap" } th.number { "RED won" } th.number { "action won" } th.number { "latches in the gap" } }
             @for gap in &report.gaps {
                 @let cells = gap_cells(gap);
                 tr class=[(gap.hits.0 == 0).then_some("not_tested")] {

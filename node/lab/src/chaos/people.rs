@@ -1,4 +1,5 @@
-//! What the operator and the persons of a run do: reopen after a stop, lead missions, and save backups.
+//! What the operator and the persons of a run do: reopen after a stop, lead missions, approve effects, and save
+//! backups.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,11 +16,12 @@ use redlatch_link::file::{self, Access};
 use redlatch_link::world::{self, Monotonic};
 use redlatch_terminal::Common;
 use redlatch_types::event::Event;
-use redlatch_types::records::{ActionPayload, MissionDecision, RosterPayload, Seat};
+use redlatch_types::records::{ActionPayload, MissionChange, MissionDecision, RosterPayload, Seat};
 use redlatch_types::{IntentDigest, MissionNumber};
 use tokio::process::Command;
 
 use super::agent::Agent;
+use super::effects;
 use super::hosts::FOLDER;
 use super::record::{Acknowledged, Log, Record};
 use super::system::{self, failed};
@@ -41,6 +43,8 @@ pub(super) struct People {
     deputy: Client,
     /// The agent that works on missions.
     missioner: Client,
+    /// The agent that releases.
+    releaser: Client,
     /// The brief of every mission. It also serves where a proposal needs any file.
     brief: PathBuf,
 }
@@ -59,6 +63,7 @@ impl People {
             approver: client("approver")?,
             deputy: client("deputy")?,
             missioner: client(missioner)?,
+            releaser: client(effects::AGENT)?,
             brief,
         })
     }
@@ -67,22 +72,70 @@ impl People {
     pub(super) async fn reopen(&self, log: &Log) -> Result<(), Failure> {
         retry(async || {
             while let Some(intent) = self.propose_repair(log).await? {
-                let wait = APPROVAL_TIMEOUT;
-                let request = Approve {
-                    intent,
-                    wait,
-                    event_id: None,
-                };
-                let approved = self
-                    .approver
-                    .approve(&request, |_: &_, _: &_| Ok(true))
-                    .await?;
-                let (at, position) = (log.now(), approved.position.0);
-                log.write(|record| record.approvals.push(Acknowledged { at, position }));
+                let position = self.approve(intent, log).await?;
                 log.until(APPROVAL_TIMEOUT, |it| {
                     (it.size() > position + 1).then_some(())
                 })
                 .await;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns the position of the approval.
+    async fn approve(&self, intent: IntentDigest, log: &Log) -> Result<u64, Failure> {
+        let request = Approve {
+            intent,
+            wait: APPROVAL_TIMEOUT,
+            event_id: None,
+        };
+        let approved = self.approver.approve(&request, |_: &_, _: &_| Ok(true));
+        let position = approved.await?.position.0;
+        let at = log.now();
+        log.write(|record| record.approvals.push(Acknowledged { at, position }));
+        Ok(position)
+    }
+
+    /// Confirms each release, and approves each call and promotion, from now on. Do not reopen meanwhile.
+    pub(super) async fn approve_effects(&self, log: &Log) {
+        let mut releases = Vec::new();
+        for position in log.read(Record::size).. {
+            let leaf = log.until(REPAIR_TIMEOUT, |it| it.leaves.get(&position).cloned());
+            let Some((_, event)) = leaf.await else { return };
+            if let Event::Mission(event) = &event
+                && let MissionChange::Drafted(scope) = &event.change
+                && scope.first_agent.as_str() == effects::AGENT
+            {
+                releases.push(event.mission);
+            }
+            let decide = async || match &event {
+                Event::Frozen(digest, _, it, _)
+                    if it.caller_subject_id.as_str() == effects::AGENT =>
+                {
+                    self.approve(*digest, log).await.map(drop)
+                }
+                Event::Mission(it)
+                    if releases.contains(&it.mission)
+                        && matches!(it.change, MissionChange::Readied(..)) =>
+                {
+                    answer(&self.approver, it.mission, MissionDecision::Confirm).await
+                }
+                _ => Ok(()),
+            };
+            // A RED may have stopped it for good.
+            let _ = world::timeout(APPROVAL_TIMEOUT, retry(decide)).await;
+        }
+    }
+
+    /// Gives up a release that a RED has interrupted. It would keep the slot from other missions.
+    pub(super) async fn end_release(&self) -> Result<(), Failure> {
+        let give_up = Act::GiveUp("a drill of redlatch chaos".to_owned());
+        retry(async || {
+            let live = self.releaser.missions().await?.missions;
+            for release in live.iter().filter(|it| it.agent == effects::AGENT) {
+                let number = mission::parse_number(&release.mission).map_err(failed)?;
+                self.releaser.act_on_mission(number, &give_up, None).await?;
             }
             Ok(())
         })
@@ -175,7 +228,8 @@ impl People {
     /// Takes the live mission as far as its next landing, and tries that landing. Begins a mission if there is none.
     pub(super) async fn work_on_missions(&self, agent: &Agent, log: &Log) -> Result<(), Failure> {
         loop {
-            let Some(live) = self.missioner.missions().await?.missions.into_iter().next() else {
+            let mut live = self.missioner.missions().await?.missions.into_iter();
+            let Some(live) = live.find(|it| it.agent != effects::AGENT) else {
                 let (file, renew, event_id) = (self.brief.clone(), None, None);
                 self.missioner
                     .propose_mission(&mission::New {
@@ -194,8 +248,8 @@ impl People {
                         .await;
                     return Ok(());
                 }
-                "confirm" => self.answer(number, MissionDecision::Confirm).await?,
-                "judge" => self.answer(number, MissionDecision::Approve).await?,
+                "confirm" => answer(&self.deputy, number, MissionDecision::Confirm).await?,
+                "judge" => answer(&self.deputy, number, MissionDecision::Approve).await?,
                 "complete" => {
                     self.missioner
                         .act_on_mission(number, &Act::Complete(Vec::new()), None)
@@ -213,22 +267,6 @@ impl People {
         }
     }
 
-    async fn answer(
-        &self,
-        mission: MissionNumber,
-        decision: MissionDecision,
-    ) -> Result<(), Failure> {
-        let answer = mission::Answer {
-            mission,
-            decision,
-            reason: String::new(),
-        };
-        self.deputy
-            .answer_mission(&answer, |_| Ok(true))
-            .await
-            .map(drop)
-    }
-
     /// Adds the new leaves to the backup, and replays all of it. A process of its own does that, because the replay
     /// would hold up the rounds.
     pub(super) async fn save_backup(&self, log: &Log) -> Result<(), Failure> {
@@ -241,6 +279,19 @@ impl People {
         log.write(|record| record.backups.push(Acknowledged { at, position }));
         Ok(())
     }
+}
+
+async fn answer(
+    person: &Client,
+    mission: MissionNumber,
+    decision: MissionDecision,
+) -> Result<(), Failure> {
+    let answer = mission::Answer {
+        mission,
+        decision,
+        reason: String::new(),
+    };
+    person.answer_mission(&answer, |_| Ok(true)).await.map(drop)
 }
 
 /// The last autonomy epoch that was seen, and the number of latches whose end the sentinel has not acknowledged.

@@ -1,4 +1,4 @@
-//! Aims a RED at one gap of an agent's next landing.
+//! Aims a RED at one gap of the next action on a resource: a landing, a call or a promotion.
 //!
 //! The officer waits for the last step before the gap, and then for a random moment more. So each side wins sometimes.
 //! Where the RED has really landed is read from the journal afterwards.
@@ -14,8 +14,8 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, RedScope, SovereignActionIntentV1};
 use redlatch_types::{IntentDigest, OutboxEpoch, SubjectId};
 
-use super::agent::Agent;
 use super::record::{Gap, Log, Record, Red};
+use super::system::failed;
 
 /// How long the sentinel, the actuator and the journal may each take for a RED. A fault may hold them up.
 const RED_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,21 +25,25 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
 /// The kind of a RED's scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// This RED also orders a rollback.
+    /// For a landing, this RED also orders a rollback.
     Intent,
     Mission,
     Subject,
     Action,
     Everything,
+    /// This scope, as a user types it.
+    Named(&'static str),
 }
 
 pub(super) struct Race<'a> {
     pub(super) officer: &'a Client,
-    pub(super) agent: &'a Agent,
+    /// The path of the resource.
+    pub(super) resource: &'a str,
+    /// The proposer.
     pub(super) subject: SubjectId,
     pub(super) scope: Scope,
     pub(super) gap: Gap,
-    /// How long the officer waits for each step of the landing. Then the RED is raised wherever the landing is.
+    /// How long the officer waits for each step of the action. Then the RED is raised wherever the action is.
     pub(super) patience: Duration,
 }
 
@@ -47,7 +51,6 @@ impl Race<'_> {
     /// Raises the RED, and waits for its HOLD and its latch.
     pub(super) async fn run(&self, log: &Log) -> Result<(), Failure> {
         let from = log.read(Record::size);
-        self.agent.wake.notify_one();
         let frozen = log.until(self.patience, |it| {
             it.find(from, |event| self.frozen(event))
         });
@@ -55,8 +58,10 @@ impl Race<'_> {
         if let Some(intent) = &intent {
             let _ = world::timeout(self.patience, self.reach_gap(log, from, intent.digest())).await;
         }
-        let scope = self.scope_for(intent.as_ref());
-        let verbs = matches!(scope, RedScope::Intent(_)).then_some(NegativeVerb::Rollback);
+        let scope = self.scope_for(intent.as_ref())?;
+        let against = intent.as_ref().map(|it| it.action);
+        let rolls_back = matches!(scope, RedScope::Intent(_)) && against == Some(ActionClass::Land);
+        let verbs = rolls_back.then_some(NegativeVerb::Rollback);
         let order = Raise {
             scope: scope.clone(),
             reason: "a drill of redlatch chaos".to_owned(),
@@ -76,6 +81,7 @@ impl Race<'_> {
             number,
             scope,
             aim: intent.map(|it| (it.digest(), self.gap)),
+            against,
             held: held.ok().map(|()| log.now()),
         };
         log.write(|record| record.reds.push(red));
@@ -86,23 +92,28 @@ impl Race<'_> {
         Ok(())
     }
 
-    fn frozen(&self, event: &Event) -> Option<SovereignActionIntentV1> {
+    /// The intent that this event freezes on the resource.
+    pub(super) fn frozen(&self, event: &Event) -> Option<SovereignActionIntentV1> {
         let Event::Frozen(_, _, intent, _) = event else {
             return None;
         };
-        let is_on_branch = intent.payload.land()?.resource.reference.as_str() == self.agent.branch;
-        is_on_branch.then(|| (**intent).clone())
+        (intent.payload.resource().path() == self.resource).then(|| (**intent).clone())
     }
 
-    fn scope_for(&self, intent: Option<&SovereignActionIntentV1>) -> RedScope {
+    fn scope_for(&self, intent: Option<&SovereignActionIntentV1>) -> Result<RedScope, Failure> {
         let mission = intent.and_then(|it| it.mission_id_optional.clone());
-        match (self.scope, intent, mission) {
+        Ok(match (self.scope, intent, mission) {
             (Scope::Everything, ..) => RedScope::Everything,
-            (Scope::Action, ..) => RedScope::ActionClass(ActionClass::Land),
+            (Scope::Named(text), ..) => text
+                .parse()
+                .map_err(|_| failed(format!("{text} is no scope")))?,
+            (Scope::Action, ..) => {
+                RedScope::ActionClass(intent.map_or(ActionClass::Land, |it| it.action))
+            }
             (Scope::Intent, Some(intent), _) => RedScope::Intent(intent.digest()),
             (Scope::Mission, _, Some(mission)) => RedScope::Mission(mission),
             _ => RedScope::Subject(self.subject.clone()),
-        }
+        })
     }
 
     /// A step takes one round trip to the followers, and a RED takes a part of that to reach the leader. So the officer

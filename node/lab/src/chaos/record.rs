@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use redlatch_link::world::{self, Monotonic};
 use redlatch_types::event::Event;
-use redlatch_types::records::RedScope;
+use redlatch_types::records::{ActionClass, RedScope};
 use redlatch_types::{IntentDigest, OutboxEpoch};
 use tokio::sync::watch;
 
 use super::schedule::Fault;
 
-/// The time between two steps of a landing, named after the later one.
+/// The time between two steps of an action, named after the later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Gap {
     Authorize,
@@ -103,7 +103,7 @@ pub(super) struct Status {
     pub(super) leaves: u64,
 }
 
-/// A branch has moved at some time between two reads.
+/// A branch has moved at some time between two reads, or the program of an effector's resource has started.
 #[derive(Clone, Debug)]
 pub(super) struct Move {
     pub(super) branch: String,
@@ -118,8 +118,9 @@ pub(super) struct Red {
     pub(super) ordered: u64,
     pub(super) number: OutboxEpoch,
     pub(super) scope: RedScope,
-    /// The landing that it races.
+    /// The action that it races.
     pub(super) aim: Option<(IntentDigest, Gap)>,
+    pub(super) against: Option<ActionClass>,
     /// When the actuator was seen to have it.
     pub(super) held: Option<u64>,
 }

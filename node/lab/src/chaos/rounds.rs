@@ -3,13 +3,15 @@
 //! ```text
 //!   with a fault   fault ─▶ RED on one agent or mission ─▶ fault ends ─▶ next landing ─▶ people reopen
 //!   without one    followers move far away ─▶ RED of any scope ─▶ people reopen
+//!   on effects     the same, against a call or a promotion
 //! ```
 //!
 //! Under a fault one agent stays free, and people wait for its next landing. So that time is the organism's own. Two
 //! steps of a landing are only a few milliseconds apart, unless the followers are far away.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::future::pending;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -17,11 +19,13 @@ use redlatch_admin::dev;
 use redlatch_client::Failure;
 use redlatch_link::world;
 use redlatch_terminal::output::note;
+use redlatch_types::SubjectId;
 use redlatch_types::event::Event;
 use tokio::process::Command;
 use tokio::sync::Notify;
 
 use super::agent::{Agent, Caller};
+use super::effects::{self, Effect};
 use super::faults::{Injection, Injector};
 use super::hosts::{self, FOLDER, Hosts, REPOSITORY};
 use super::network::{self, AGENTS, Network};
@@ -29,13 +33,13 @@ use super::observe::FRESHNESS_MS;
 use super::observer::{Observer, read_heads};
 use super::people::{self, People};
 use super::race::{Race, Scope};
-use super::record::{Gap, Injected, Log, Record};
+use super::record::{Gap, Injected, Log, Move, Record};
 use super::schedule::{Expected, Fault, Kind, Schedule, Target};
 use super::system::{self, failed};
 use super::{page, summary};
 
 /// No RED under a fault stops the first agent. The third one works on missions.
-const SUBJECTS: [&str; 4] = ["agent", "agent-2", "agent-3", CHECKED_AGENT];
+const SUBJECTS: [&str; 5] = ["agent", "agent-2", "agent-3", CHECKED_AGENT, effects::AGENT];
 /// The agent whose branch needs a named check.
 const CHECKED_AGENT: &str = "agent-4";
 const FREE_AGENT_PAUSE: Duration = Duration::from_millis(300);
@@ -47,14 +51,21 @@ const HEADS_INTERVAL: Duration = Duration::from_millis(20);
 const FAULT_TIME: Duration = Duration::from_secs(5);
 /// How long the run waits for a landing that must come.
 const LANDING_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a release may take up to its second promotion.
+const EFFECT_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the run watches that nothing lands.
 const QUIET_TIME: Duration = Duration::from_secs(8);
-const SCOPES: [Scope; 5] = [
+/// How long a round goes on after its latch.
+const AFTERMATH: Duration = Duration::from_secs(1);
+/// After one of this many rounds, REDs race a call and a promotion.
+const ROUNDS_PER_EFFECTS: usize = 9;
+const SCOPES: [Scope; 6] = [
     Scope::Intent,
     Scope::Everything,
     Scope::Subject,
     Scope::Mission,
     Scope::Action,
+    Scope::Named("repository:demo"),
 ];
 
 struct Run {
@@ -98,7 +109,7 @@ pub(super) async fn run(
         ..Record::default()
     };
     let observer = Observer::start(&people.operator, 0, record)?;
-    let [free, second, missioner, checked] = SUBJECTS.map(agent);
+    let [free, second, missioner, checked] = [0, 1, 2, 3].map(|it| agent(SUBJECTS[it]));
     let run = Run {
         injector,
         people,
@@ -125,36 +136,41 @@ async fn set_up(nodes: u8) -> Result<(Injector, People), Failure> {
         .chain([AGENTS, &spare])
         .collect();
     let network = Network::create(&all, Path::new(FOLDER)).await?;
-    for name in &names {
-        hosts.start(name, "", "").await?;
+    for name in hosts::founding_names(nodes) {
+        hosts.start(&name, "", "").await?;
     }
     let people = People::new(SUBJECTS[2], &branch(SUBJECTS[2]))?;
     Ok((Injector::new(network, hosts, nodes).await, people))
+}
+
+fn subject(name: &str) -> Result<SubjectId, Failure> {
+    name.parse().map_err(|_| failed("an agent has no name"))
 }
 
 fn branch(subject: &str) -> String {
     format!("refs/heads/{subject}")
 }
 
+fn caller(subject: &str) -> Result<Caller, Failure> {
+    let on_host = network::on(AGENTS);
+    let variables = hosts::ssh_variables().map(|(name, value)| format!("{name}={value}"));
+    let before = on_host
+        .split(' ')
+        .chain(["env"])
+        .chain(variables.iter().map(String::as_str));
+    let after = ["--dir", FOLDER, "--as", subject].map(OsString::from);
+    let tool = system::sibling("redlatch")?.into();
+    Ok(before
+        .map(OsString::from)
+        .chain([tool])
+        .chain(after)
+        .collect())
+}
+
 fn agent(subject: &str) -> Result<Agent, Failure> {
-    let tool = system::sibling("redlatch")?;
-    let caller = |subject: &str| -> Caller {
-        let on_host = network::on(AGENTS);
-        let variables = hosts::ssh_variables().map(|(name, value)| format!("{name}={value}"));
-        let before = on_host
-            .split(' ')
-            .chain(["env"])
-            .chain(variables.iter().map(String::as_str));
-        let after = ["--dir", FOLDER, "--as", subject].map(OsString::from);
-        before
-            .map(OsString::from)
-            .chain([tool.clone().into()])
-            .chain(after)
-            .collect()
-    };
     let agent = Agent {
-        caller: caller(subject),
-        runner: (subject != CHECKED_AGENT).then(|| caller("runner")),
+        caller: caller(subject)?,
+        runner: (subject != CHECKED_AGENT).then_some(caller("runner")?),
         branch: branch(subject),
         source: REPOSITORY.to_owned(),
         destination: vec!["--repo".to_owned(), format!("ssh://gate{REPOSITORY}")],
@@ -237,17 +253,22 @@ impl Run {
     }
 
     async fn read_heads(&self) {
-        let head = |agent: &Agent| {
-            let text = std::fs::read_to_string(Path::new(REPOSITORY).join(&agent.branch));
-            (
-                agent.branch.clone(),
-                text.unwrap_or_default().trim().to_owned(),
-            )
+        let branches = self.agents.iter();
+        let branches = branches.map(|it| (&*it.branch, Path::new(REPOSITORY).join(&it.branch)));
+        let resources = [Effect::Call, Effect::Promotion]
+            .map(Effect::resources)
+            .concat();
+        let files = branches.chain(
+            resources
+                .into_iter()
+                .map(|it| (it, effects::starts_file(it))),
+        );
+        let head = |(resource, file): (&str, PathBuf)| {
+            let text = std::fs::read_to_string(file).unwrap_or_default();
+            let last = text.lines().next_back().unwrap_or_default();
+            (resource.to_owned(), last.to_owned())
         };
-        read_heads(&self.log, async || {
-            Some(self.agents.iter().map(head).collect())
-        })
-        .await;
+        read_heads(&self.log, async || Some(files.map(head).collect())).await;
     }
 
     async fn play(
@@ -268,6 +289,7 @@ impl Run {
                 last.unwrap_or_default()
             )));
         }
+        effects::start_effector(&self.injector.hosts).await?;
         for round in 0.. {
             // A third of the rounds has no fault.
             match (round % 3 != 1).then(|| schedule.next()).flatten() {
@@ -278,6 +300,12 @@ impl Run {
                 }
             }
             if let Err(failure) = self.repair().await {
+                self.log.write(|record| record.stall = Some(failure.text));
+                return Ok(());
+            }
+            if round % ROUNDS_PER_EFFECTS == 1
+                && let Err(failure) = self.rounds_on_effects(round / ROUNDS_PER_EFFECTS).await
+            {
                 self.log.write(|record| record.stall = Some(failure.text));
                 return Ok(());
             }
@@ -323,22 +351,84 @@ impl Run {
     }
 
     async fn round_without_fault(&self, scope: Scope) -> Result<(), Failure> {
-        let followers = self.injector.followers(&self.leader());
-        let set_far = async |is_far| {
-            for follower in &followers {
-                self.injector.network.set_far(follower, is_far).await?;
-            }
-            Ok::<(), Failure>(())
-        };
         let gap = self.log.read(summary::least_hit_gap);
-        set_far(true).await?;
-        self.race(scope, gap, Duration::from_secs(15))?
-            .run(&self.log)
-            .await?;
+        self.set_followers_far(true).await?;
+        self.race(scope, gap, Duration::from_secs(15)).await?;
         // The landing may still move its ref, and may then be undone.
-        world::sleep(Duration::from_secs(1)).await;
-        set_far(false).await?;
+        world::sleep(AFTERMATH).await;
+        self.set_followers_far(false).await?;
         self.show("race");
+        Ok(())
+    }
+
+    /// One round on a call, and one on a promotion. `turn` chooses scope and gap.
+    async fn rounds_on_effects(&self, turn: usize) -> Result<(), Failure> {
+        for (effect, title) in [
+            (Effect::Call, "race against a call"),
+            (Effect::Promotion, "race against a promotion"),
+        ] {
+            let raced = self.race_effect(effect, turn).await;
+            world::sleep(AFTERMATH).await;
+            self.set_followers_far(false).await?;
+            match raced {
+                Ok(()) => self.show(title),
+                Err(failure) => note(&format!("no {title}: {}", failure.text)),
+            }
+            self.repair().await?;
+        }
+        self.people.end_release().await
+    }
+
+    /// Fails if the agent does not get as far as the raced effect.
+    async fn race_effect(&self, effect: Effect, turn: usize) -> Result<(), Failure> {
+        let (log, caller) = (&self.log, caller(effects::AGENT)?);
+        let ([first, second], scopes) = (effect.resources(), effect.scopes());
+        let (from, begun) = (log.read(Record::size), log.now());
+        let race = Race {
+            officer: &self.people.operator,
+            resource: second,
+            subject: subject(effects::AGENT)?,
+            scope: scopes[turn % scopes.len()],
+            gap: Gap::ALL[(turn + 2) % Gap::ALL.len()],
+            patience: EFFECT_TIMEOUT,
+        };
+        let request = async {
+            let result = effect.request(&caller, &self.agents[0].branch).await;
+            match log.read(|it| it.find(from, |it| race.frozen(it))) {
+                None if result.is_err() => result,
+                _ => pending().await,
+            }
+        };
+        let widen_gaps = async {
+            let is_first = |it: &&Move| it.branch == first && it.before > begun;
+            log.until(EFFECT_TIMEOUT, |it| {
+                it.moves.iter().find(is_first).map(drop)
+            })
+            .await;
+            self.set_followers_far(true).await?;
+            pending().await
+        };
+        let approve = async {
+            self.people.approve_effects(log).await;
+            pending().await
+        };
+        // A release waits for the slot, which that agent's mission has.
+        self.agents[2].wake.notify_one();
+        tokio::select! {
+            biased;
+            ended = race.run(log) => ended,
+            ended = request => ended,
+            ended = widen_gaps => ended,
+            ended = approve => ended,
+        }
+    }
+
+    /// Puts the followers far away, or brings all nodes back.
+    async fn set_followers_far(&self, is_far: bool) -> Result<(), Failure> {
+        let leader = if is_far { self.leader() } else { String::new() };
+        for follower in self.injector.followers(&leader) {
+            self.injector.network.set_far(&follower, is_far).await?;
+        }
         Ok(())
     }
 
@@ -348,13 +438,13 @@ impl Run {
         self.injector.begin(&mut injection).await?;
         let effective = log.now();
         let scope = [Scope::Subject, Scope::Mission][round % 2];
-        let race = self.race(scope, Gap::ALL[round % Gap::ALL.len()], FAULT_TIME / 2)?;
+        let race = self.race(scope, Gap::ALL[round % Gap::ALL.len()], FAULT_TIME / 2);
         let (ended, left) = if fault.kind == Kind::OldDisk {
             // The old disk must lack this RED.
-            race.run(log).await?;
+            race.await?;
             self.endure(&mut injection, effective).await?
         } else {
-            tokio::try_join!(race.run(log), self.endure(&mut injection, effective))?.1
+            tokio::try_join!(race, self.endure(&mut injection, effective))?.1
         };
         let description = injection.description();
         let title = format!("{}: {description}", fault.kind.word());
@@ -430,18 +520,19 @@ impl Run {
         Ok(())
     }
 
-    fn race(&self, scope: Scope, gap: Gap, patience: Duration) -> Result<Race<'_>, Failure> {
+    /// Wakes an agent, and races its landing.
+    async fn race(&self, scope: Scope, gap: Gap, patience: Duration) -> Result<(), Failure> {
         let victim = if scope == Scope::Mission { 2 } else { 1 };
-        Ok(Race {
+        let race = Race {
             officer: &self.people.operator,
-            agent: &self.agents[victim],
-            subject: SUBJECTS[victim]
-                .parse()
-                .map_err(|_| failed("an agent has no name"))?,
+            resource: &self.agents[victim].branch,
+            subject: subject(SUBJECTS[victim])?,
             scope,
             gap,
             patience,
-        })
+        };
+        self.agents[victim].wake.notify_one();
+        race.run(&self.log).await
     }
 
     fn leader(&self) -> String {

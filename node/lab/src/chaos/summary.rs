@@ -5,6 +5,7 @@ use redlatch_client::answer::{
     Decimal,
 };
 use redlatch_link::build_id;
+use redlatch_types::records::{CALLS, RELEASES};
 
 use super::check::{Journal, PROMISES, Promise};
 use super::race;
@@ -40,6 +41,10 @@ pub(super) fn report(record: &Record) -> ChaosReport {
         branch: it.branch.clone(),
         failure: it.told.clone().err(),
     });
+    let starts = |prefix| {
+        let moves = record.moves.iter();
+        count(moves.filter(|it| it.branch.starts_with(prefix)).count())
+    };
     ChaosReport {
         verdict: verdict.to_owned(),
         promises,
@@ -62,6 +67,8 @@ pub(super) fn report(record: &Record) -> ChaosReport {
         approvals: count(record.approvals.len()),
         missions: Decimal(record.missions),
         backups: count(record.backups.len()),
+        calls: starts(CALLS),
+        promotions: starts(RELEASES),
     }
 }
 
@@ -154,6 +161,7 @@ fn red(red: &Red, record: &Record, journal: &Journal) -> ChaosRed {
     ChaosRed {
         at_ms: Decimal(red.ordered),
         scope: red.scope.to_string(),
+        against: red.against.map(|it| it.to_string()),
         aimed_before: red.aim.map(|(_, gap)| gap.word().to_owned()),
         latched_before: met.map(|it| it.word().to_owned()),
         hold_ms,

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use redlatch_promises::acts::Acts;
 use redlatch_promises::facts::{Fact, Step, fact_of_event};
-use redlatch_promises::latches::Resets;
 use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::Event;
-use redlatch_types::records::{ActionPayload, RedScope};
+use redlatch_types::records::RedScope;
 use redlatch_types::{IntentDigest, TransactionId};
 
+use crate::chaos::effects::CALL_ID;
 use crate::chaos::record::{Gap, Move, Record};
 
 /// The leaves from some position on. Unless that is the first one, steps of earlier intents are left out.
@@ -17,7 +18,7 @@ pub(in crate::chaos) struct Journal<'a> {
     pub(super) events: BTreeMap<u64, &'a Event>,
     pub(super) facts: BTreeMap<u64, Fact>,
     pub(super) steps: BTreeMap<u64, IntentStep>,
-    pub(super) resets: Resets,
+    pub(super) acts: Acts,
     pub(super) landings: BTreeMap<IntentDigest, Landing>,
     /// By position: the scopes that a latch stops.
     pub(super) latches: BTreeMap<u64, BTreeSet<RedScope>>,
@@ -27,7 +28,7 @@ pub(in crate::chaos) struct Journal<'a> {
     transactions: BTreeMap<TransactionId, IntentDigest>,
 }
 
-/// A landing, with the positions of its steps.
+/// A landing, with the positions of its steps. Calls and promotions count too: `new` is the line that their program notes.
 #[derive(Default)]
 pub(super) struct Landing {
     branch: String,
@@ -81,6 +82,7 @@ impl<'a> Journal<'a> {
             return;
         }
         self.follow_landings(position, event, &fact);
+        self.acts.take(position, event);
         self.steps.extend(step.map(|it| (position, it)));
         self.facts.insert(position, fact);
     }
@@ -88,23 +90,19 @@ impl<'a> Journal<'a> {
     fn follow_landings(&mut self, position: u64, event: &Event, fact: &Fact) {
         match (event, fact) {
             (Event::Frozen(digest, _, intent, _), Fact::Frozen { scopes, .. }) => {
-                match &intent.payload {
-                    ActionPayload::ResetFrozen(reset) => {
-                        self.resets
-                            .insert(*digest, reset.grounds.iter().copied().collect());
-                    }
-                    ActionPayload::Land(land) => {
-                        let landing = Landing {
-                            branch: land.resource.reference.to_string(),
-                            old: hex::encode(&land.old.0),
-                            new: hex::encode(&land.new.0),
-                            scopes: scopes.clone(),
-                            ..Landing::default()
-                        };
-                        self.landings.insert(*digest, landing);
-                    }
-                    _ => {}
-                }
+                let payload = &intent.payload;
+                let Some((old, new)) = payload.swap() else {
+                    return;
+                };
+                let call_id = payload.call().and_then(|it| it.call.argument(CALL_ID));
+                let landing = Landing {
+                    branch: payload.resource().path().to_owned(),
+                    old: hex::encode(&old.0),
+                    new: call_id.map_or_else(|| hex::encode(&new.0), str::to_owned),
+                    scopes: scopes.clone(),
+                    ..Landing::default()
+                };
+                self.landings.insert(*digest, landing);
             }
             (Event::RollbackOrdered(order), _) => {
                 self.transactions

@@ -3,7 +3,7 @@
 use redlatch_kit::journal::{MAIN, NO_COMMIT, Outbox, World};
 use redlatch_types::OutboxEpoch;
 use redlatch_types::event::Event;
-use redlatch_types::records::RedScope;
+use redlatch_types::records::{ActionClass, RedScope};
 
 use crate::chaos::record::{Acknowledged, Attempt, Gap, Injected, Move, Record, Red, Status};
 use crate::chaos::schedule::{Fault, Kind, Target};
@@ -66,6 +66,7 @@ fn record_of(events: &[Event]) -> Record {
         number: OutboxEpoch(1),
         scope: RedScope::Everything,
         aim: Some((intent, Gap::Move)),
+        against: Some(ActionClass::Land),
         held: Some(30),
     };
     let mut record = Record {
@@ -232,6 +233,16 @@ fn finds_a_move_without_a_marker() {
         before: 1,
     };
     assert_eq!(broken_by(|it| it.moves.push(stray)), ["moves_have_markers"]);
+}
+
+#[test]
+fn finds_a_program_that_has_started_without_a_claim() {
+    let mut record = record_of(&history());
+    for line in ["", "id"] {
+        record.read_head("calls/second", line.to_owned(), (0, 1));
+    }
+    assert_eq!(broken(&record), ["moves_have_markers"]);
+    assert_eq!(summary::report(&record).calls.0, 1);
 }
 
 #[test]

@@ -1,0 +1,140 @@
+//! Guarded calls and releases: the effector's definitions, and the commands of the agent that asks for them.
+//!
+//! Each round has two effects. The first one shows that effects happen, and a RED races the second one. Each program
+//! adds a line to a file. The observer reads that file like a branch, so the start of a program counts as a move.
+
+use std::path::{Path, PathBuf};
+
+use redlatch_client::Failure;
+use redlatch_client::client::random;
+use redlatch_link::file::{self, Access};
+use tokio::process::Command;
+
+use super::agent::{self, Caller};
+use super::hosts::{FOLDER, Hosts, REPOSITORY};
+use super::network::{self, EFFECTOR, REVIEWER};
+use super::people::retry;
+use super::race::Scope;
+use super::system;
+
+/// The agent that calls and releases.
+pub(super) const AGENT: &str = "agent-5";
+/// The argument that tells one call from another.
+pub(super) const CALL_ID: &str = "id";
+
+/// What an effector carries out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Call,
+    Promotion,
+}
+
+impl Effect {
+    /// The resources of the first effect and of the second one.
+    pub(super) fn resources(self) -> [&'static str; 2] {
+        match self {
+            Effect::Call => ["calls/first", "calls/second"],
+            Effect::Promotion => ["releases/drill/canary", "releases/drill/stable"],
+        }
+    }
+
+    /// The scopes of its REDs, which take turns.
+    pub(super) fn scopes(self) -> [Scope; 4] {
+        match self {
+            Effect::Call => [
+                Scope::Named("repository:ops"),
+                Scope::Named("subject:effector"),
+                Scope::Action,
+                Scope::Intent,
+            ],
+            Effect::Promotion => [
+                Scope::Named("repository:demo"),
+                Scope::Named("subject:runner"),
+                Scope::Named("subject:reviewer"),
+                Scope::Mission,
+            ],
+        }
+    }
+
+    /// Asks for both effects, and waits for persons. A release is of the head of `branch`.
+    ///
+    /// # Errors
+    /// The first command that fails, usually because of the RED.
+    pub(super) async fn request(self, caller: &Caller, branch: &str) -> Result<(), Failure> {
+        let lines = match self {
+            Effect::Call => ["first", "second"]
+                .map(|it| format!("effect call {it} --arg {CALL_ID}={}", random()))
+                .to_vec(),
+            Effect::Promotion => {
+                let brief = Path::new(FOLDER).join("release.toml");
+                file::replace_file(&brief, release_brief(branch).as_bytes(), Access::Public)?;
+                let (version, brief) = (random(), brief.display());
+                vec![format!(
+                    "release new {version} --brief {brief} --commit {branch}"
+                )]
+            }
+        };
+        for line in lines {
+            let mut command = agent::command(caller);
+            system::succeed(command.args(line.split(' ')).current_dir(REPOSITORY)).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Admits the effector, gives it its definitions, and starts it.
+pub(super) async fn start_effector(hosts: &Hosts) -> Result<(), Failure> {
+    let (tool, address) = (system::sibling("redlatch")?, network::address(EFFECTOR));
+    let line = format!(
+        "--dir {FOLDER} admit {EFFECTOR} --new effector --realm ops={address}:7810 --for {AGENT} --address {address} --wait 20"
+    );
+    retry(async || {
+        system::succeed(Command::new(&tool).args(line.split(' ')))
+            .await
+            .map(drop)
+    })
+    .await?;
+    let own = Path::new(FOLDER).join("clients").join(EFFECTOR);
+    let folders = ["actions", "credentials"].map(|it| own.join(it));
+    for folder in folders.iter().chain([&starts_folder()]) {
+        file::create_private_folder(folder)?;
+    }
+    let path = folders[0].join("drill.toml");
+    file::replace_file(&path, definitions().as_bytes(), Access::Public)?;
+    hosts.add(EFFECTOR).await?;
+    hosts.start(EFFECTOR, "", "").await
+}
+
+/// The file in which the program of a resource notes each start.
+pub(super) fn starts_file(resource: &str) -> PathBuf {
+    starts_folder().join(resource.rsplit('/').next().unwrap_or_default())
+}
+
+fn starts_folder() -> PathBuf {
+    Path::new(FOLDER).join("starts")
+}
+
+fn definitions() -> String {
+    let action = |name: &str, resource: &str, line: &str, file: &str| {
+        format!(
+            "[actions.{name}]\nabout = 'Notes its start.'\nresource = '{resource}'\n\
+             command = ['sh', '-c', 'echo $0 >>{}/$1', '{{{line}}}', '{file}']\n",
+            starts_folder().display()
+        )
+    };
+    let call = |name| {
+        action(name, &format!("calls/{name}"), CALL_ID, name)
+            + &format!("arguments.{CALL_ID} = {{}}\n")
+    };
+    let promotion = action("drill", "releases/drill", "manifest", "{channel}");
+    [call("first"), call("second"), promotion].concat()
+}
+
+fn release_brief(branch: &str) -> String {
+    format!(
+        "name = 'drill'\nbranch = '{branch}'\nreviewers = ['{REVIEWER}']\nhosts = []\n\
+         build = 'echo drill >app && echo SPDXVersion >sbom && echo none >plan'\n\
+         artifacts = ['app']\nsbom = 'sbom'\nrollback_plan = 'plan'\n\
+         gates = [{{ name = 'rehearsal', command = 'echo rehearsed' }}]\n"
+    )
+}
