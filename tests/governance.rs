@@ -197,8 +197,7 @@ fn persons_decide_governance_and_landings_in_human_gated_mode() {
 #[test]
 fn a_policy_decides_only_what_its_clause_and_receipts_cover() {
     let organism = Organism::start("policy");
-    let key = organism.tool(&["-o", "json", "status"]);
-    assert_eq!(key.code, Some(0), "{key:#?}");
+    organism.wait_until_green();
     let runner = organism.public_key("runner");
     let clause = |gate: &str| {
         format!(
@@ -447,8 +446,14 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
     approved.assert_exit(REFUSED, &words_of_stop);
     // A padded cause cannot pass for a fact about the reset.
     let cause = format!("the drill is over{}risk: low", " ".repeat(63));
-    let reset = organism.propose(&["reset", "--cause", &cause]);
-    let approved = organism.approve("approver", &reset);
+    let next_step = ["grants of agent", "redlatch propose grant restore\n"];
+    let proposed = organism.tool_as("operator", &[], &["propose", "reset", "--cause", &cause]);
+    proposed.assert_exit(0, &next_step);
+    let approved = organism.approve(
+        "approver",
+        proposed.json()["intent"].as_str().expect("a digest"),
+    );
+    approved.assert_exit(0, &next_step);
     assert_eq!(approved.json()["stage"], "in_force", "{approved:#?}");
     let (facts, cause) = approved
         .err
@@ -463,11 +468,11 @@ fn a_reset_by_a_person_reopens_a_frozen_scope_at_tier_a0() {
         (organism.status()["state"] == "green").then_some(())
     });
 
-    // After a reset, every grant starts again at tier A0, and rises one tier at a time.
+    // After a reset, every grant is at tier A0. One restoration without files gives the tier back.
     assert_eq!(organism.grant_of("agent").1, "A0");
     let refused = organism.land(&stopped, LAND_TIMEOUT_S);
-    refused.assert_exit(REFUSED, &["redlatch propose grant promote"]);
-    organism.promote_step_by_step("agent");
+    refused.assert_exit(REFUSED, &["redlatch propose grant restore"]);
+    organism.propose_and_approve(&["grant", "restore"]);
     // The gate asks the actuator too, which no longer holds the scope.
     let landed = organism.land(&stopped, LAND_TIMEOUT_S);
     landed.assert_exit(0, &["votes opened"]);

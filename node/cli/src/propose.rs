@@ -144,7 +144,7 @@ enum GrantChange {
         #[command(flatten)]
         justification: Justification,
     },
-    /// Give grants the tier back that a reset has taken.
+    /// Give grants the tier back that a reset has taken. It needs no file, and reuses the evidence of these grants.
     Restore {
         /// Ids of grants, or subjects. Default: all lowered grants.
         grants: Vec<String>,

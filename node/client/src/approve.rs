@@ -24,7 +24,9 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Event;
-use redlatch_types::records::{HumanApprovalV1, HumanKeyV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{
+    ActionPayload, HumanApprovalV1, HumanKeyV1, SovereignActionIntentV1, Text,
+};
 use redlatch_types::{ChallengeId, Digest, EventId, IntentDigest, Refusal, SubjectId};
 
 use crate::answer::{Advice, Approved};
@@ -36,6 +38,7 @@ use crate::intent::cause::check_approvable;
 use crate::intent::report::fetch_advice;
 use crate::intent::watch::{Completion, Watch};
 use crate::progress::Progress;
+use crate::propose::grants::step_after;
 use person::{Answer, Person, Question, Recorded};
 
 /// How often the approval is sent again while other approvals are missing. Below the feature level at which the
@@ -97,6 +100,11 @@ async fn approve(
     let until = Monotonic::now().plus(request.wait.min(TIME_LIMIT_MAX));
     decider.send_approval(&question, &approval, until).await?;
     let completion = decider.wait(request.intent, &approval, until).await?;
+    if let ActionPayload::ResetFrozen(reset) = &intent.payload
+        && let Some(step) = step_after(reset, decider.person.in_force())
+    {
+        client.reporter().notice(step);
+    }
     Ok(Approved {
         intent: request.intent.to_string(),
         approver: question.challenge.approver_subject_id.to_string(),

@@ -1,12 +1,15 @@
 //! Renews a grant, and restores grants after a reset.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use redlatch_journal::decide::reset_lowers;
 use redlatch_link::file;
 use redlatch_link::text::pasted_id;
 use redlatch_types::Digest;
+use redlatch_types::limits::ADMISSION_LEVEL;
 use redlatch_types::records::{
-    AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier,
+    AutonomyGrantV1, RenewalPayload, ResetPayload, RestorationPayload, RestoredGrant, Tier,
 };
 
 use crate::client::request::Content;
@@ -53,7 +56,7 @@ pub struct Restoration {
     pub grants: Vec<String>,
     /// No grant gets more than this tier.
     pub tier: Option<Tier>,
-    /// Why.
+    /// Why. Without a file, the restoration names the evidence on which the grants were given.
     pub justification: Justification,
 }
 
@@ -142,11 +145,13 @@ impl Restoration {
         }
         grants.sort_by_key(|it| it.grant_id);
         grants.dedup();
-        let (dataset_digest, rollback_digest) = self.justification.digests(in_force)?;
+        let earlier = earlier_evidence(in_force, &grants);
+        let digest =
+            |path: &Option<PathBuf>| path.as_deref().map_or(Ok(earlier), file::digest_file);
         Ok(RestorationPayload {
             grants,
-            dataset_digest,
-            rollback_digest,
+            dataset_digest: digest(&self.justification.dataset)?,
+            rollback_digest: digest(&self.justification.rollback_plan)?,
         })
     }
 
@@ -173,6 +178,39 @@ impl Restoration {
     }
 }
 
+/// The digest of the promotion receipts of these grants, in their order. Each receipt binds the data and the rollback
+/// plan on which persons gave the grant. A grant of the founding has the receipt [`Digest::ZERO`].
+fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
+    let receipt = |restored: &RestoredGrant| {
+        let mut grants = in_force.grants.iter();
+        let (grant, _) = grants.find(|(it, _)| it.id() == restored.grant_id)?;
+        Some(grant.promotion_receipt_id.0)
+    };
+    Digest::of(&Vec::from_iter(
+        restored.iter().filter_map(receipt).flatten(),
+    ))
+}
+
+/// The subjects whose grants need a restoration after this reset. The answer is the same before and after the reset.
+pub fn subjects_to_restore<'a>(in_force: &'a InForce, reset: &ResetPayload) -> BTreeSet<&'a str> {
+    let needs_restoration = |it: &&AutonomyGrantV1| {
+        let is_lowered = it.restorable_tier_optional.is_some();
+        in_force.feature_level >= ADMISSION_LEVEL
+            && (is_lowered || reset_lowers(in_force.grounds.iter(), reset, it))
+    };
+    let grants = in_force.grants.iter().map(|(it, _)| it);
+    let found = grants.filter(needs_restoration);
+    found.map(|it| it.subject_id.as_str()).collect()
+}
+
+/// Names the restoration that must follow this reset, if there is one.
+pub(crate) fn step_after(reset: &ResetPayload, in_force: &InForce) -> Option<String> {
+    let subjects = Vec::from_iter(subjects_to_restore(in_force, reset)).join(", ");
+    (!subjects.is_empty()).then(|| {
+        format!("after the reset, the grants of {subjects} are at tier A0. Restore them: redlatch propose grant restore")
+    })
+}
+
 /// The grant with this id, or the only grant of this subject.
 pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrantV1, Failure> {
     let [grant] = named(in_force, name)?[..] else {
@@ -197,5 +235,85 @@ fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV
         true => Err(usage(&format!("no grant has the id or the subject {name}"))
             .hint("redlatch governance lists the grants")),
         false => Ok(found),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redlatch_types::event::{Ground, GroundCause};
+    use redlatch_types::records::{RedScope, Text};
+    use redlatch_types::{GroundNumber, LatchNumber};
+
+    use super::*;
+
+    /// The rules of a new organism. The agent has the only grant.
+    fn rules() -> InForce {
+        let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
+        rules
+            .grants
+            .retain(|(it, _)| it.subject_id.as_str() == "agent");
+        rules
+    }
+
+    fn lower(rules: &mut InForce) {
+        let grant = &mut rules.grants[0].0;
+        (grant.max_tier, grant.restorable_tier_optional) = (Tier::A0, Some(Tier::A3));
+    }
+
+    #[test]
+    fn a_restoration_names_the_receipt_of_its_grant_unless_a_file_is_given() {
+        let (mut rules, receipt) = (rules(), Digest::of(b"the promotion"));
+        lower(&mut rules);
+        rules.grants[0].0.promotion_receipt_id = receipt;
+        let file = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
+        let (earlier, given) = (
+            Digest::of(&receipt.0),
+            file::digest_file(&file).expect("readable"),
+        );
+        for (dataset, expected) in [(None, earlier), (Some(file), given)] {
+            let restoration = Restoration {
+                grants: Vec::new(),
+                tier: None,
+                justification: Justification {
+                    dataset,
+                    rollback_plan: None,
+                },
+            };
+            let payload = restoration.payload(&rules).expect("no file is needed");
+            assert_eq!(
+                (payload.dataset_digest, payload.rollback_digest),
+                (expected, earlier)
+            );
+        }
+    }
+
+    #[test]
+    fn a_reset_names_the_restoration_only_if_a_grant_needs_one() {
+        let mut rules = rules();
+        let reset = ResetPayload {
+            grounds: vec![GroundNumber(1)],
+            cause: Text::lossy("a drill"),
+        };
+        let latest = rules.feature_level;
+        for (subject, level, is_named) in [
+            ("agent", 8, false),
+            ("agent", latest, true),
+            ("runner", latest, false),
+        ] {
+            rules.feature_level = level;
+            rules.grounds = vec![Ground {
+                number: GroundNumber(1),
+                scopes: vec![RedScope::Subject(subject.parse().expect("a name"))],
+                cause: GroundCause::Latch(LatchNumber(1)),
+            }];
+            assert_eq!(
+                step_after(&reset, &rules).is_some(),
+                is_named,
+                "{subject} at {level}"
+            );
+        }
+        rules.grounds.clear();
+        lower(&mut rules);
+        assert!(step_after(&reset, &rules).is_some_and(|it| it.contains("grants of agent are")));
     }
 }

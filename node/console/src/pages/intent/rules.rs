@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use redlatch_client::in_force::InForce;
+use redlatch_client::propose::grants::subjects_to_restore;
 use redlatch_journal::summary::{head, terms_of};
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AutonomyGrantV1, BlockPayload, ClientIdentityV1, GrantPayload,
@@ -33,7 +34,7 @@ pub(super) fn content(
     let (before, after) = sides(&intent.payload, rules);
     let rows = changed(&before, &after);
     let body = html! {
-        @if let ActionPayload::ResetFrozen(it) = &intent.payload { (reset(context, intent, it)) }
+        @if let ActionPayload::ResetFrozen(it) = &intent.payload { (reset(context, intent, it, rules)) }
         @else if !knows_before { p.quiet { "The rules have changed since this was proposed, so the page shows only its own terms." } }
         @else if !rows.is_empty() { div #rules { (table(["Term", "Before", "After"], rows.into_iter().map(cells))) } }
         (evidence(context, &intent.payload))
@@ -60,10 +61,15 @@ fn reset(
     context: &ConsoleContext,
     intent: &SovereignActionIntentV1,
     reset: &ResetPayload,
+    rules: &InForce,
 ) -> Markup {
+    let lowered = subjects_to_restore(rules, reset);
     let (view, history) = (context.live(), context.history.read());
     html! {
         (free_text(intent.proposer_subject_id.as_str(), &[("cause", reset.cause.as_str())]))
+        @if !lowered.is_empty() {
+            p #next-step { "After the reset, the grants of " (list(lowered)) " are at tier A0. Propose their return under " a href="/stops" { "Stops" } "." }
+        }
         (actions::gaps(context, &history))
         @for number in &reset.grounds {
             @match history.index.stops.iter().chain(&view.stops).find(|it| it.ground.number == *number) {
