@@ -14,7 +14,7 @@ needs_tests=false needs_faults=false
 if [ "${1:-}" = --tests ]; then
     needs_tests=true
     packages="$packages chromium git-lfs curl jq openssl ca-certificates openssh-client openssh-server python3-pytest"
-    packages="$packages poppler-utils"
+    packages="$packages poppler-utils dnsmasq-base"
     # Debian's npm conflicts with a Node.js from elsewhere, which brings its own.
     [ -x /usr/bin/npm ] || [ -x /usr/local/bin/npm ] || packages="$packages npm"
 fi
@@ -60,7 +60,7 @@ missing_packages() {
         has_chromium || echo chromium
         /usr/bin/python3 -c 'import pytest' 2>/dev/null || echo pytest
         [ -x /usr/bin/npm ] || [ -x /usr/local/bin/npm ] || echo npm
-        for tool in git-lfs curl jq openssl update-ca-certificates ssh sshd bwrap pdftotext; do
+        for tool in git-lfs curl jq openssl update-ca-certificates ssh sshd bwrap pdftotext dnsmasq; do
             PATH="$PATH:/usr/sbin" command -v "$tool" >/dev/null 2>&1 || echo "$tool"
         done
     fi

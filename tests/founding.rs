@@ -4,6 +4,7 @@
 //! Everything is typed as on the page, and the page is compared with it at the end. Then the organism lives through its
 //! [`second_month`].
 
+mod firewall;
 mod second_month;
 mod upgrade;
 
@@ -72,7 +73,8 @@ impl Story {
             .iter()
             .map(|(_, name, _)| *name)
             .chain(RUNNERS)
-            .chain(second_month::HOSTS);
+            .chain(second_month::HOSTS)
+            .chain(firewall::HOSTS);
         let network = Network::of(&names.collect::<Vec<_>>());
         let hosts = HOSTS.map(|(_, name, _)| (name, Link::Host));
         let people = PEOPLE.map(|(_, name)| (name, Link::People));
@@ -380,11 +382,12 @@ impl Story {
         page.wait_for_text("#live", "By anna");
         self.types("olga", "redlatch propose reset --cause \"a drill\"");
         self.anna_approves_if(page, "the first drill");
+        page.wait_for_text("#next-step", "the grants of robin are at tier A0");
         page.wait_for_text("#strip", "Running");
-        eventually("nothing is stopped", STEP_TIMEOUT, || {
-            (self.machines["olga"].run("redlatch status").code == Some(0)).then_some(())
+        let green = eventually("nothing is stopped", STEP_TIMEOUT, || {
+            Some(self.machines["olga"].run("redlatch status 2>&1")).filter(|it| it.code == Some(0))
         });
-        self.types("olga", "redlatch status");
+        self.remember("olga", "redlatch status", &green.out);
     }
 
     /// Verifies a receipt on the machine without a network.
@@ -521,7 +524,9 @@ fn founds_an_organism_on_hosts_of_their_own_and_lives_through_its_second_month()
     story.grant_autonomy(&page);
     let intent = story.land_alone();
     story.renew_certificate();
+    story.load_firewalls();
     story.drill(&page);
+    story.assert_firewalls_allow_only_the_named_servers();
     story.verify_receipt(&intent);
 
     assert_no_key_travelled(story.network.folder());

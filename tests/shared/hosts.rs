@@ -28,7 +28,7 @@ const TOOLS: [(&str, &str); 4] = [
 ];
 
 /// The people's machines have this address in the common network. Git is there, too.
-const PEOPLE: &str = "10.77.0.1";
+pub const PEOPLE: &str = "10.77.0.1";
 
 /// What ssh does, without a server: runs its last argument on the machine of this process.
 const SSH: &str = "/srv/ssh";
@@ -227,7 +227,8 @@ impl Network {
         }
     }
 
-    fn address(&self, host: &str) -> String {
+    /// The IP address of a host.
+    pub fn address(&self, host: &str) -> String {
         let index = self.hosts.iter().position(|it| it == host);
         format!("10.77.0.{}", 11 + index.expect("a host of this network"))
     }
