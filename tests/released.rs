@@ -5,20 +5,29 @@
 //! receipts of an auditor, its sample configurations, and a list of its commands.
 //! `tests/released/7760cd70` has the same of the second release: an organism after `redlatch demo
 //! --mission` and `mission export`, with its backup, and the backup and configurations of a
-//! production organism. Never change these files: they show what users have.
+//! production organism. `tests/released/18f018a7` has the same of the third release: an organism
+//! with all services, and the members of its JSON answers. Never change these files: they show
+//! what users have.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use redlatch_tests::cluster::STEP_TIMEOUT;
+use redlatch_tests::hosts::{Link, Machine, Network};
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
-use redlatch_tests::process::{Answer, command};
+use redlatch_tests::process::{Answer, Process, command};
 use redlatch_tests::{StateFolder, binary, eventually, repository};
+use redlatch_types::limits::LATEST_LEVEL;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 /// The folder of each release in `tests/released`.
-const RELEASES: [&str; 2] = [".", "7760cd70"];
+const RELEASES: [&str; 3] = [".", "7760cd70", "18f018a7"];
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const PARTIES: [&str; 6] = ["v1", "v2", "v3", "v4", "actuator", "sentinel"];
+/// The clock of the third release's organism: 2026-12-29, an hour after it was saved. Its grants and
+/// admissions end a year later.
+const THIRD_RELEASE_TIME: i64 = 1_798_552_800;
 
 fn released(name: &str) -> PathBuf {
     repository().join("tests/released").join(name)
@@ -32,7 +41,7 @@ fn released_text(name: &str) -> String {
 fn unpack(archive: &str) -> StateFolder {
     let folder = StateFolder::new("released");
     let mut tar = command(Path::new("tar"));
-    tar.arg("-xzf").arg(released(archive));
+    tar.arg("-xf").arg(released(archive));
     Answer::of(tar.arg("-C").arg(folder.path())).assert_exit(0, &[]);
     folder
 }
@@ -63,6 +72,15 @@ fn assert_contains(now: &str, earlier: &str) {
     );
 }
 
+#[track_caller]
+fn assert_journal_begins_with(journal: &str, file: &str) {
+    let earlier = released_text(file);
+    assert!(journal.lines().count() >= earlier.lines().count());
+    for (now, earlier) in journal.lines().zip(earlier.lines()) {
+        assert_contains(now, earlier);
+    }
+}
+
 #[test]
 fn accepts_every_command_and_flag() {
     let lists = RELEASES.map(|release| released_text(&format!("{release}/commands.txt")));
@@ -79,6 +97,7 @@ fn accepts_every_command_and_flag() {
 #[track_caller]
 fn assert_accepts_configuration(process: &str, config: &Path) {
     let mut print = command(&binary(&format!("redlatch-{process}")));
+    print.args((process == "brain").then_some("serve"));
     let answer = Answer::of(print.arg("--config").arg(config).args(["config", "print"]));
     assert_eq!(answer.code, Some(0), "{}: {answer:#?}", config.display());
 }
@@ -90,12 +109,17 @@ fn accepts_every_configuration_key() {
             assert_accepts_configuration(process, &released(&format!("{release}/{process}.toml")));
         }
     }
+    for process in ["runner", "brain"] {
+        assert_accepts_configuration(process, &released(&format!("18f018a7/{process}.toml")));
+    }
     // The tool has no `config print`. It reads the genesis only after it has accepted every key.
     for (party, words) in [("client", "status"), ("gate", "gate check --repo .")] {
-        let config = released(&format!("7760cd70/{party}.toml"));
-        let mut tool = command(&binary("redlatch"));
-        let answer = Answer::of(tool.arg("--config").arg(config).args(words.split(' ')));
-        answer.assert_exit(2, &["/nonexistent/genesis.cbor"]);
+        for release in &RELEASES[1..] {
+            let config = released(&format!("{release}/{party}.toml"));
+            let mut tool = command(&binary("redlatch"));
+            let answer = Answer::of(tool.arg("--config").arg(config).args(words.split(' ')));
+            answer.assert_exit(2, &["/nonexistent/genesis.cbor"]);
+        }
     }
 }
 
@@ -107,11 +131,7 @@ fn continues_an_organism_that_the_first_release_left() {
     assert_contains(&status.out, &released_text("status.json"));
 
     let journal = organism.tool(&["-o", "json", "journal", "tail", "--from", "0"]);
-    let earlier = released_text("journal.jsonl");
-    assert!(journal.out.lines().count() >= earlier.lines().count());
-    for (now, earlier) in journal.out.lines().zip(earlier.lines()) {
-        assert_contains(now, earlier);
-    }
+    assert_journal_begins_with(&journal.out, "journal.jsonl");
 
     let policy = organism.path("auditor/trust-policy.txt");
     let verify = |receipt: &str| {
@@ -234,6 +254,136 @@ fn reads_the_production_organism_of_the_second_release() {
     for (host, process) in processes {
         assert_accepts_configuration(process, &hosts.join(format!("{host}/etc/{process}.toml")));
     }
+}
+
+/// A running `redlatch dev`. It is asked to stop, because only then it stops its processes.
+struct Dev(Process);
+
+impl Drop for Dev {
+    fn drop(&mut self) {
+        self.0.signal(Signal::TERM);
+        self.0.wait("redlatch dev stops");
+    }
+}
+
+/// Runs the tool in the third release's clone.
+fn in_clone(laptop: &Machine, line: &str) -> Answer {
+    laptop.run(&format!(
+        "cd app && redlatch --dir ../organism -o json {line}"
+    ))
+}
+
+/// The path of each member in a JSON value, such as `.nodes[].name`.
+fn members(value: &Value, path: &str, found: &mut BTreeSet<String>) {
+    found.insert(path.to_owned());
+    for (name, member) in value.as_object().into_iter().flatten() {
+        members(member, &format!("{path}.{name}"), found);
+    }
+    for item in value.as_array().into_iter().flatten() {
+        members(item, &format!("{path}[]"), found);
+    }
+}
+
+/// Runs the commands of `answers.txt` in their order. Each must succeed, and print the members that the release printed.
+fn assert_answers_have_their_members(laptop: &Machine) {
+    let answers = released_text("18f018a7/answers.txt");
+    for line in answers.lines().filter(|it| !it.starts_with('#')) {
+        let (line, earlier) = line.split_once(" => ").expect("a command and its members");
+        let (answer, mut found) = (in_clone(laptop, line), BTreeSet::new());
+        assert_eq!(answer.code, Some(0), "{line}: {answer:#?}");
+        members(&answer.json(), "", &mut found);
+        let missing = Vec::from_iter(earlier.split(' ').filter(|it| !found.contains(*it)));
+        assert!(missing.is_empty(), "{line} lacks {missing:?}: {answer:#?}");
+    }
+}
+
+/// The organism has a runner, a worker, a reviewer, an effector and a brain. Its journal has the complete mission m1, the
+/// proposed mission m2, a call, a failed check, and a RED with its reset and restoration.
+#[test]
+fn continues_upgrades_and_restores_the_organism_of_the_third_release() {
+    // In a network of its own, the organism keeps its ports.
+    let mut network = Network::of(&[]);
+    network.set_clocks(THIRD_RELEASE_TIME);
+    let laptop = &network.machine("laptop", Link::People);
+    let archive = released("18f018a7/organism.tar.xz");
+    laptop.done(&format!(
+        "tar --strip-components 1 --no-same-owner -xf {} \
+         && sed -i \"s|/tmp/redlatch-18f018a7|$HOME|\" organism/repositories/demo.git/hooks/* \
+         && ln -sf ~/actions.toml organism/clients/effector/actions",
+        archive.display()
+    ));
+    let ask = |line: &str| {
+        let answer = in_clone(laptop, line);
+        answer.assert_exit(0, &[]);
+        answer.json()
+    };
+    let start = |log| Dev(laptop.start("redlatch -o json dev organism --ready-within 600", log));
+    let assert_history = || {
+        let journal = in_clone(laptop, "journal tail --from 0");
+        assert_journal_begins_with(&journal.out, "18f018a7/journal.jsonl");
+        assert_contains(
+            &ask("mission show m1").to_string(),
+            &laptop.done("cat m1.json"),
+        );
+    };
+    assert_eq!(ask("snapshot verify ../backup")["leaves"], "170");
+    laptop.done("redlatch receipt verify landing.tlog-proof --policy trust-policy.txt");
+
+    let dev = start("dev.log");
+    eventually("the organism is ready and green", STEP_TIMEOUT, || {
+        (dev.0.output().contains(r#""ready":true"#) && in_clone(laptop, "status").code == Some(0))
+            .then_some(())
+    });
+    assert_eq!(
+        laptop.done("kill -0 $(cat organism/run/*.pid) && ls organism/run/*.pid | wc -l"),
+        "14"
+    );
+    assert_history();
+    assert!(
+        ask("brain recall")
+            .to_string()
+            .contains("The upstream throttles bursts")
+    );
+    assert_eq!(ask("status")["feature_level"], "9");
+    laptop.done(
+        "cd app && git fetch -q ../organism/repositories/demo.git main && git reset -q --hard FETCH_HEAD && echo good news >> value \
+         && git -c user.name=agent -c user.email=agent@example.com commit -qam news",
+    );
+    assert_answers_have_their_members(laptop);
+    let check = ask("check show");
+    assert_eq!(
+        [&check["tries"][0]["check"], &check["tries"][0]["state"]],
+        ["test", "passed"]
+    );
+    assert_eq!(
+        laptop.done("git -C organism/repositories/demo.git log -1 --format=%s main"),
+        "news"
+    );
+
+    assert_eq!(
+        ask("raise-level")["feature_level"],
+        LATEST_LEVEL.to_string()
+    );
+    ask("mission confirm m2 --yes");
+    eventually("m2 waits for its acceptance", STEP_TIMEOUT, || {
+        (ask("mission next m2")["next"] == "judge").then_some(())
+    });
+    ask("mission answer m2 --yes");
+    eventually("m2 is complete", STEP_TIMEOUT, || {
+        (ask("mission show m2")["state"] == "complete").then_some(())
+    });
+    // A backup verifies only if every leaf is decided again with the same result, at both levels.
+    ask("snapshot save ../upgraded");
+    ask("snapshot verify ../upgraded");
+    drop(dev);
+
+    laptop.done("rm -r organism/nodes/*/data");
+    ask("restore ../backup --yes");
+    let _dev = start("restored.log");
+    eventually("the new history is witnessed", STEP_TIMEOUT, || {
+        (in_clone(laptop, "mission show m1").code == Some(0)).then_some(())
+    });
+    assert_history();
 }
 
 #[test]

@@ -5,33 +5,7 @@
 #   deploy/release/gate.sh baseline | truth | demo [OPTION] | chaos | rehearsal
 set -Eeuo pipefail
 candidate="${REDLATCH_ARTIFACTS:?name the folder with the files of the candidate}"
-# The processes would read these variables as settings.
-unset "${!REDLATCH_@}"
-source="$PWD" work="$(mktemp -d)"
-root="$work/root" organism="$work/organism" repo="$work/organism/repositories/demo.git"
-export HOME="$work" TMPDIR="$work" PATH="$root/usr/bin:/usr/bin:/bin:/usr/sbin:/sbin"
-nodes=(nodes/n{1,2,3}/node)
-parties=(verifiers/v{1,2,3,4}/verifier actuator/actuator sentinel/sentinel)
-declare -A pids
-trap 'echo "FAILED in line $LINENO: $BASH_COMMAND" >&2' ERR
-trap '{ kill -KILL $(jobs -p) || true; wait; } 2>/dev/null; rm -rf "$work"' EXIT
-cd "$work"
-
-tool() { redlatch --dir "$organism" "$@"; }
-
-# holds CONDITION FILE: the JSON in the file meets a condition of jq.
-holds() { [ "$(jq "$1" "$2")" = true ] || { echo "not $1: $(cat "$2")" >&2 && false; }; }
-
-eventually() {
-    local end=$((SECONDS + 120))
-    until "$@" >last-try 2>&1; do
-        if [ "$SECONDS" -gt "$end" ]; then
-            tail -n 10 "$organism"/logs/* last-try
-            return 1
-        fi
-        sleep 0.2
-    done
-}
+. "$(dirname "${BASH_SOURCE[0]}")/organism.sh"
 
 # The folder has no database of the system's packages, so dpkg cannot check dependencies.
 in_root() {
@@ -45,67 +19,8 @@ unpack() {
     echo "packages $(dpkg-deb --field "$1"/redlatch_*.deb Version)"
 }
 
-start() {
-    local it
-    for it in "$@"; do
-        "redlatch-${it##*/}" --config "$organism/$it.toml" >>"$organism/logs/${it//\//-}" 2>&1 &
-        pids[$it]=$!
-    done
-}
-
-# stop SIGNAL PROCESS...
-stop() {
-    local it
-    for it in "${@:2}"; do kill "-$1" "${pids[$it]}"; done
-    for it in "${@:2}"; do wait "${pids[$it]}" || [ "$1" = KILL ]; done 2>/dev/null
-}
-
-await_ready() {
-    local it address
-    for it in "$@"; do
-        address="$(sed -n 's/^diagnostics = "\(.*\)"$/\1/p' "$organism/$it.toml")"
-        eventually curl --silent --fail-with-body --max-time 5 --noproxy '*' "http://$address/readyz"
-    done
-}
-
-found() {
-    redlatch init --dev "$organism" >/dev/null
-    start "${nodes[@]}" "${parties[@]}"
-    await_ready "${nodes[@]}" "${parties[@]}"
-    git config --global user.name agent
-    git config --global user.email agent@example.com
-    git init --quiet --bare -b main "$repo"
-    git init --quiet -b main clone
-    tool gate install --repo "$repo" >/dev/null
-}
-
-land() (
-    cd clone
-    echo "$1" >>notes
-    git add notes
-    git commit --quiet -m "$1"
-    commit="$(git rev-parse HEAD)"
-    {
-        tool gate attest --repo . --commit "$commit" --command "cat notes" --out ../receipt &&
-            tool land --repo "$repo" --ref refs/heads/main --commit "$commit" --evidence ../receipt --wait 120
-    } >../land.log 2>&1 || { cat ../land.log && false; }
-    [ "$(git -C "$repo" rev-parse main)" = "$commit" ]
-    echo "landed $1"
-)
-
-has_status() {
-    tool -o json status >status.json || true
-    holds "$1" status.json
-}
-
 await_installed_build() {
     eventually has_status "[.nodes[].build_id] | unique == [\"$(sha256sum <"$root/usr/bin/redlatch-node" | cut -c-64)\"]"
-}
-
-# Decides every leaf again.
-verify_journal() {
-    tool snapshot save "$1" >/dev/null
-    redlatch -o json snapshot verify "$1" | jq -r '"verified \(.leaves) leaves"'
 }
 
 gate_baseline() {
@@ -176,16 +91,6 @@ gate_chaos() {
     have_held faults '["nothing_lost", "used_once", "moves_have_markers", "statuses_fresh"]'
     "${observe[@]}" --branch c --minutes 0 --out red --red-by "$organism/clients/operator/client.toml"
     have_held red '["nothing_after_latch"]'
-}
-
-restart() {
-    local it
-    for it in "$@"; do
-        "redlatch-${it##*/}" --config "$organism/$it.toml" config check >/dev/null
-        stop TERM "$it"
-        start "$it"
-        await_ready "$it"
-    done
 }
 
 # Moves one process after the other to the packages in a folder.

@@ -1,5 +1,7 @@
-//! The production organism that commit 7760cd70 has left reaches feature level 9, as docs/operate/upgrade.md says, and
-//! admits an agent. `tests/released/7760cd70/hosts.tar.xz` has the files and disks of its machines.
+//! The production organism that commit 7760cd70 has left reaches the latest feature level, as docs/operate/upgrade.md
+//! says, and admits an agent. `tests/released/7760cd70/hosts.tar.xz` has the files and disks of its machines.
+
+use redlatch_types::limits::LATEST_LEVEL;
 
 use super::*;
 
@@ -83,7 +85,7 @@ impl Story {
 }
 
 #[test]
-fn the_production_organism_of_the_second_release_reaches_level_9_and_admits_an_agent() {
+fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_admits_an_agent() {
     let mut story = Story::unpack();
     story.start_saved(["node", "verifier"]);
     let check = "redlatch upgrade check";
@@ -112,7 +114,10 @@ fn the_production_organism_of_the_second_release_reaches_level_9_and_admits_an_a
     );
     olga.run("redlatch admit zoe.enrol --repository demo")
         .assert_exit(3, &["needs feature level 9"]);
-    assert_eq!(story.ask("raise-level")["feature_level"], "9");
+    assert_eq!(
+        story.ask("raise-level")["feature_level"],
+        LATEST_LEVEL.to_string()
+    );
 
     let browser = story.network.browser();
     let page = browser.page();
