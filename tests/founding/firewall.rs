@@ -7,12 +7,13 @@ use super::*;
 /// The resolver and the time server.
 pub(super) const HOSTS: [&str; 2] = ["dns", "ntp"];
 /// The hosts of each address list in the samples. The other lists name the people's machines.
-const LISTS: [(&str, &str); 7] = [
+const LISTS: [(&str, &str); 8] = [
     ("sentinel", "sentinel"),
     ("actuator", "actuator"),
     ("nodes", "n1 n2 n3 n4"),
     ("verifiers", "v1 v2 v3 v4 v5"),
     ("runners", "r1 r2 build coder critic"),
+    ("effectors", "build"),
     ("resolvers", "dns"),
     ("time_servers", "ntp"),
 ];

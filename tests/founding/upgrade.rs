@@ -87,6 +87,10 @@ impl Story {
 #[test]
 fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_admits_an_agent() {
     let mut story = Story::unpack();
+    // The repository web has a gate, but no verifier has a source for it. Then the organism is not green.
+    story.machines[VAULT].done(&format!(
+        r#"for it in {SAVED}/v?/etc/verifier.toml; do printf '[evaluate.repositories.web]\nsource = "{SAVED}/git/web.git"\n' >> $it; done"#
+    ));
     story.start_saved(["node", "verifier"]);
     let check = "redlatch upgrade check";
     eventually(
