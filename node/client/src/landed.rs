@@ -57,7 +57,9 @@ impl Git {
             .split('\0')
             .filter_map(RollbackOrderV1::reverted_by)
         {
-            if self.contains(&new, commit)? && !self.contains(&old, commit)? {
+            // A commit between the landing and its revert has the undone files too.
+            let is_near = self.contains(&new, commit)? || self.contains(commit, &new)?;
+            if is_near && !self.contains(&old, commit)? {
                 return Ok(false);
             }
         }
@@ -113,11 +115,12 @@ mod tests {
             old: old.clone(),
             new: new.clone(),
         };
+        let between = commit("the revert of a later landing");
         let (revert, later) = (commit(&order.revert_message()), commit("Undo a typo"));
         let has_landed = |commit, head| git.has_landed(commit, head).expect("git runs");
         assert_eq!(
-            [&old, &inner, &new, &revert, &later].map(|it| has_landed(it, &later)),
-            [true, false, false, true, true]
+            [&old, &inner, &new, &between, &revert, &later].map(|it| has_landed(it, &later)),
+            [true, false, false, false, true, true]
         );
         assert!(has_landed(&inner, &new) && !has_landed(&new, &old));
         assert!(!has_landed(&new, &Bytes(vec![1; 20])));

@@ -14,6 +14,7 @@ use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
+use redlatch_types::reach::Reach;
 use redlatch_types::records::{
     CheckJobV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, Text,
 };
@@ -203,16 +204,22 @@ impl Client {
     }
 
     /// The head that a job's protected branch has reached since the request, if the journal and the repository agree on it.
+    /// `None` during a stop, in which no check may start.
     ///
     /// # Errors
     /// [`Failure`] if the branch is free, or if the repository or the nodes do not answer.
     pub async fn landed_head(&self, proven: &ProvenJob) -> Result<Option<Bytes>, Failure> {
         let request = &proven.job.request;
-        let head = self
-            .for_call()
-            .await?
-            .protected_head(&request.land.resource)
-            .await?;
+        let (client, branch) = (self.for_call().await?, &request.land.resource);
+        let (signer, rules) = client.signer().await?;
+        let reach = Reach::of_landing_work(
+            std::slice::from_ref(&branch.repository),
+            &signer.subject.subject_id,
+        );
+        if rules.grounds.iter().any(|it| reach.meets(&it.scopes)) {
+            return Ok(None);
+        }
+        let head = client.protected_head(branch).await?;
         let Some(head) = head.filter(|it| *it != request.land.old) else {
             return Ok(None);
         };

@@ -111,6 +111,10 @@ pub struct Authority {
     #[n(22)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub undone: Vec<(GitRef, Bytes)>,
+    /// State time of the last reset of a stop that named each subject. Its earlier receipts are void. Not encoded if empty.
+    #[n(23)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub trusted_since: BTreeMap<SubjectId, u64>,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

@@ -10,8 +10,8 @@ use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, SCOP
 use redlatch_types::records::{
     AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, GenesisV1,
     HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1,
-    RedLatchReceiptV1, RepositoryV1, RollbackOrderV1, RootActV1, SafetyActionIntentV1, SafetyState,
-    SovereignActionIntentV1, Text,
+    RedLatchReceiptV1, RedScope, RepositoryV1, RollbackOrderV1, RootActV1, SafetyActionIntentV1,
+    SafetyState, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
     AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, GroundNumber, HumanKeyId,
@@ -336,6 +336,22 @@ fn latched(state: &mut Authority, receipt: &RedLatchReceiptV1, ground: &Ground) 
 }
 
 fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
+    let subjects = state
+        .governance
+        .iter()
+        .filter(|it| it.feature_level >= SCOPE_LEVEL);
+    for subject in subjects.flat_map(|it| it.subjects.keys()) {
+        let scope = RedScope::Subject(subject.clone());
+        if grounds
+            .iter()
+            .filter_map(|it| state.grounds.get(it))
+            .any(|it| it.scopes.contains(&scope))
+        {
+            state
+                .trusted_since
+                .insert(subject.clone(), state.clock.state_time);
+        }
+    }
     state.grounds.retain(|number, _| !grounds.contains(number));
     // The cause of the stop may have been a runner, so every check runs again.
     if !Bug::ResultOutlivesStop.planted() {

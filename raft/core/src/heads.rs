@@ -42,6 +42,10 @@ impl Authority {
         }
     }
 
+    fn voids_releases(&self) -> bool {
+        self.feature_level() >= SCOPE_LEVEL && !Bug::UndoneIsReleased.planted()
+    }
+
     /// Checks what the journal knows against the claim that a release's commit has landed. Runners compare the history.
     pub(crate) fn check_landed(&self, manifest: &ManifestV1) -> Result<(), Missing> {
         let branch = &manifest.terms.branch;
@@ -52,11 +56,18 @@ impl Authority {
         {
             return Err(Missing::Protection);
         }
-        match self
+        // Until a rollback is done, the history of the branch does not show which commits it undoes.
+        let mut open = self
+            .rollbacks
+            .values()
+            .filter(|it| !it.is_done() && self.voids_releases());
+        let is_undone = open.any(|it| {
+            it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit
+        }) || self
             .undone
             .iter()
-            .any(|(it, commit)| it == branch && *commit == manifest.commit)
-        {
+            .any(|(it, commit)| it == branch && *commit == manifest.commit);
+        match is_undone {
             true => Err(Missing::Undone),
             false => Ok(()),
         }
@@ -89,7 +100,7 @@ pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
     let ResourceRef::GitRef(branch) = &order.resource else {
         return;
     };
-    if state.feature_level() < SCOPE_LEVEL || Bug::UndoneIsReleased.planted() {
+    if !state.voids_releases() {
         return;
     }
     let undone = (branch.clone(), order.new.clone());

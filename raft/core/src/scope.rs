@@ -20,7 +20,7 @@ use redlatch_types::{
 use crate::admit::Command;
 use crate::authority::{Authority, Governance, Intent};
 use crate::decide::fence::check_stops;
-use crate::decide::is_needed_for_reset;
+use crate::decide::needs_stopped_persons;
 use crate::mission::Mission;
 use crate::planted::Bug;
 
@@ -39,7 +39,7 @@ pub enum Act<'a> {
     Run(MissionNumber, &'a Name, &'a SubjectId),
     /// A named check in a repository, with its proposer or its runner.
     Check(&'a Name, &'a SubjectId),
-    /// This runner's measurement or receipt.
+    /// This party's measurement, its request for one, or its receipt.
     Statement(&'a SubjectId),
     /// This person's yes, to an intent or in a mission. Only a stop that names the person covers it.
     Consent(&'a SubjectId, Option<&'a SovereignActionIntentV1>),
@@ -88,7 +88,7 @@ impl Authority {
             Act::Statement(runner) => only(runner),
             Act::Consent(person, intent) => {
                 let is_exempt = !is_whole
-                    || intent.is_some_and(|it| is_needed_for_reset(self, it, person))
+                    || intent.is_some_and(|it| needs_stopped_persons(self, it))
                     || Bug::StoppedPersonDecides.planted();
                 match is_exempt {
                     true => Reach::default(),
@@ -153,7 +153,7 @@ impl Authority {
                     .work
                     .principal
                     .iter()
-                    .chain([&mission.agent])
+                    .chain([&mission.agent, &mission.proposer])
                     .cloned(),
             );
             if let Some(manifest) = mission.manifest() {
@@ -314,7 +314,7 @@ fn act_about_evidence<'a>(
     signer: &'a SubjectId,
 ) -> Option<Act<'a>> {
     match act {
-        EvidenceActV1::Measure(_) => Some(Act::Statement(signer)),
+        EvidenceActV1::Request(_) | EvidenceActV1::Measure(_) => Some(Act::Statement(signer)),
         EvidenceActV1::Seal(intent, _) => {
             let land = state.intents.get(intent)?.intent.payload.land()?;
             Some(Act::Check(&land.resource.repository, signer))
@@ -322,8 +322,6 @@ fn act_about_evidence<'a>(
         EvidenceActV1::Gate(mission, _) | EvidenceActV1::Review(mission, ..) => {
             Some(Act::Mission(*mission, signer))
         }
-        EvidenceActV1::Request(_) | EvidenceActV1::MarkWrong(..) | EvidenceActV1::Reveal(..) => {
-            None
-        }
+        EvidenceActV1::MarkWrong(..) | EvidenceActV1::Reveal(..) => None,
     }
 }

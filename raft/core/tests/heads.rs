@@ -116,6 +116,13 @@ fn after_rollback(level: u64, released: u8) -> World {
         .unwrap()
         .order
         .clone();
+    if level == SCOPE_LEVEL {
+        assert_eq!(
+            draft(&mut world, 2),
+            Err(Refusal::UnlandableCandidate),
+            "the rollback is not done"
+        );
+    }
     world.ok(world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE));
     world.make_change(reset(&[1]));
     world

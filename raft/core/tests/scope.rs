@@ -1,6 +1,7 @@
 //! Feature level 10: a stop covers every place and every party of an act.
 
 use redlatch_journal::Authority;
+use redlatch_journal::authority::{EffectStage, Transaction, TransactionStage};
 use redlatch_journal::mission::NextAct;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
@@ -40,10 +41,10 @@ authorized: * land repo m1 agent gate intent
 prepared: * land repo m1 agent gate intent
 committed: * land repo m1 agent gate intent
 effect_claimed: * land repo m1 agent gate intent
-proven: * repo m1 agent runner intent
+proven: * repo m1 agent runner
 proven: alice
-proven: * repo m1 agent runner intent
-closed: * repo m1 agent intent
+proven: * repo m1 agent runner
+closed: * repo m1 agent
 # a panel and a run
 confirmed: alice
 panel_sealed: * land repo m1 agent worker
@@ -73,6 +74,7 @@ committed: * release_promote repo prod m1 agent gate alice runner reviewer inten
 effect_claimed: * release_promote repo prod m1 agent gate alice runner reviewer intent
 # evidence
 seal: * land repo agent reviewer intent
+request: * governor
 measurement: * runner runner2
 # changes of the organism
 feature_level_raised: all
@@ -122,9 +124,24 @@ fn rows(name: &str, mut world: World, story: impl FnOnce(&mut World)) -> Vec<Str
 fn stopping_scopes(state: &Authority, entry: &[Vec<u8>]) -> String {
     let named = SCOPES.split_whitespace().map(id::<RedScope>);
     // A RED on an intent also names its proposer.
+    let is_done = |it: &&Transaction| {
+        matches!(
+            it.stage,
+            TransactionStage::Committed(_, EffectStage::Done(_))
+        )
+    };
+    let done = Vec::from_iter(
+        state
+            .transactions
+            .values()
+            .filter(is_done)
+            .map(|it| &it.transaction.binding.intent_digest),
+    );
     let intents = state
-        .unfinished_intents()
-        .map(|(it, _)| RedScope::Intent(*it));
+        .intents
+        .keys()
+        .filter(|it| !done.contains(it))
+        .map(|it| RedScope::Intent(*it));
     let scopes = Vec::from_iter(named.chain(intents));
     let stops = |scope: &&RedScope| {
         let mut world = World::at(state.clone(), 1 << 32);
@@ -162,6 +179,7 @@ fn label(event: &Event) -> &'static str {
         Event::Evidence(act, _) => match **act {
             EvidenceActV1::Gate(..) => "gate",
             EvidenceActV1::Review(..) => "review",
+            EvidenceActV1::Request(_) => "request",
             EvidenceActV1::Measure(_) => "measurement",
             _ => "seal",
         },
@@ -323,6 +341,11 @@ fn a_stopped_person_resets_their_own_stop_only_if_too_few_others_remain() {
     let both = ["subject:alice", "subject:bob"];
     assert_eq!(bob_approves(&both, &[1, 2], false), Ok(true));
     assert_eq!(bob_approves(&both, &[1], false), Err(Refusal::Frozen));
+    assert_eq!(
+        bob_approves(&both, &[2], false),
+        Err(Refusal::Frozen),
+        "Bob must not return alone"
+    );
 }
 
 #[test]
@@ -338,6 +361,40 @@ pub(super) fn a_result_from_before_the_stop_of_its_runner_never_counts() {
     assert_eq!(
         world.freeze_as("other", &proposal),
         Err(Refusal::CheckMissing)
+    );
+}
+
+#[test]
+fn a_policy_counts_only_receipts_from_after_the_reset_of_their_runner() {
+    let mut world = World::with_runner(SCOPE_LEVEL);
+    world.make_change(world.amendment(|it| it.policy_clauses = vec![landing_clause()]));
+    stop(&mut world, &mut Outbox::new(), "subject:runner");
+    world.make_change(reset(&[1]));
+    for (time, expected) in [
+        (world.now(), Err(Refusal::Expired)),
+        (world.now() + 1, Ok(())),
+    ] {
+        let receipt = gate_receipt(&world, 1, |it| it.generated_at_clock = time, RUNNER);
+        let intent = freeze_with_evidence(&mut world, &[&receipt]);
+        let command = policy_authorization(&mut world, intent, vec![receipt]);
+        assert_eq!(world.apply(command).reply.map(drop), expected);
+    }
+}
+
+#[test]
+fn a_stop_of_its_proposer_stops_a_mission() {
+    let (mut world, mission) = (World::with_runner(SCOPE_LEVEL), MissionNumber(1));
+    let draft = world.act_command(
+        OTHER_AGENT,
+        "other",
+        mission,
+        MissionActV1::New(Box::new(brief())),
+    );
+    world.ok(draft);
+    stop(&mut world, &mut Outbox::new(), "subject:other");
+    assert_eq!(
+        world.state.authority.mission_stopped_by(mission),
+        Some(Refusal::Frozen)
     );
 }
 

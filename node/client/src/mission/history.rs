@@ -72,6 +72,11 @@ impl History {
                     *is_proven = true;
                 }
             }
+            MissionChange::Distrusted(_) => {
+                for (branch, _) in std::mem::take(&mut self.path) {
+                    self.enter(branch);
+                }
+            }
             MissionChange::Advanced(_) => self.leave(),
             _ => {}
         }
@@ -172,6 +177,8 @@ mod tests {
                 MissionChange::Proven(Digest::ZERO),
                 MissionChange::Advanced(false),
                 opened(2, true, 30),
+                MissionChange::Proven(Digest::ZERO),
+                MissionChange::Distrusted("alice".parse().expect("a name")),
                 MissionChange::BranchUnblocked(2),
                 MissionChange::Advanced(false),
                 opened(3, false, 20),

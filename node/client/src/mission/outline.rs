@@ -99,7 +99,13 @@ pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String
         | MissionChange::Repeated(..) => false,
         _ => true,
     };
-    let next = events[opened + 1..].iter().find(|it| !keeps_position(it))?;
+    let later = Vec::from_iter(events[opened + 1..].iter().filter(|it| !keeps_position(it)));
+    let is_distrust = |it: &&MissionEventV1| matches!(it.change, MissionChange::Distrusted(_));
+    // A stop voids the answer just before its event.
+    let next = later
+        .chunks(2)
+        .find(|it| !it.iter().any(is_distrust))?
+        .first()?;
     let is_approved = matches!(
         (&next.change, &next.basis),
         (MissionChange::Proven(_), MissionBasis::Answer(_))

@@ -217,6 +217,7 @@ pub(super) async fn fetch(
         match event.change {
             MissionChange::Readied(..) | MissionChange::Declined(_) => state = "draft",
             MissionChange::Confirmed(_, true) => state = "queued",
+            MissionChange::Distrusted(_) if state == "queued" => state = "draft",
             MissionChange::Opened => state = "open",
             MissionChange::Closed(packet) => state = packet.disposition.word(),
             MissionChange::Landed(intent) => {
@@ -248,6 +249,7 @@ pub(super) async fn fetch(
             Err(error) => return Err(error.into()),
         }
     }
+    record.candidate.is_undone = kept.is_some_and(|it| it.is_undone);
     Ok((record, state))
 }
 

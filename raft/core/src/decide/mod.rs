@@ -32,7 +32,7 @@ pub(crate) mod transaction;
 
 pub use activate::reset_lowers;
 pub use authorize::{check_approval, explain_answer};
-pub(crate) use authorize::{check_person_signed, is_needed_for_reset, is_usable_key};
+pub(crate) use authorize::{check_person_signed, is_usable_key, needs_stopped_persons};
 pub use fence::names_every_ground;
 pub use joining::roster_after_step;
 pub use relying_parties::origin_is_sound;

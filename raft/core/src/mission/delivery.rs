@@ -90,7 +90,10 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()
             .landed
             .insert(land.resource.repository.clone(), land.new.clone());
     }
-    if let MissionChange::Repeated(..) | MissionChange::ProofVoided(_) = &event.change {
+    if let MissionChange::Repeated(..)
+    | MissionChange::ProofVoided(_)
+    | MissionChange::Distrusted(_) = &event.change
+    {
         mission.delivery.voided_at = event.head;
     }
     if let MissionChange::ProofVoided(intent) = &event.change {

@@ -5,7 +5,7 @@
 
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{
-    MissionBasis, MissionChange, MissionEventV1, ProofMethod, RedScope, RunnerEvidence,
+    BranchKind, MissionBasis, MissionChange, MissionEventV1, ProofMethod, RedScope, RunnerEvidence,
 };
 use redlatch_types::{MissionNumber, SubjectId};
 
@@ -108,6 +108,11 @@ fn void(mission: &mut Mission, party: &SubjectId, is_open: bool) {
         }
         if let Some(branch) = position.branch.and_then(|it| mission.branches.get_mut(&it)) {
             branch.is_blocking = true;
+            if let (BranchKind::CarryForward, Some((_, is_approved))) =
+                (branch.kind, &mut mission.work.carry_forward)
+            {
+                *is_approved = false;
+            }
         }
         mission.path.push(position);
     }

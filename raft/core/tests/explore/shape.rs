@@ -71,8 +71,9 @@ impl Shape {
             block_receipts: _,
             // These organisms have no evidence rule and no release.
             evidence: _,
-            // They are below the feature level that keeps undone landings. `heads.rs` tests them.
+            // They are below the feature level of these two. `heads.rs` and `scope.rs` test them.
             undone: _,
+            trusted_since: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

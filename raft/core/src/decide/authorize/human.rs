@@ -184,14 +184,10 @@ pub(super) fn can_be_approved(
     left.count() as u64 >= approvals_required(governance, intent)
 }
 
-/// Whether the intent resets every stop that names the person, and too few persons without a stop could approve it.
-/// Otherwise one person could stop all others for good. A person who declines still counts as able, so a decline never
-/// hands the decision to the stopped persons.
-pub(crate) fn is_needed_for_reset(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-    person: &SubjectId,
-) -> bool {
+/// Whether too few persons without a stop could approve a reset, so that stopped ones count. Otherwise one person could
+/// stop all others for good. The reset must free all of them, or that person could return alone. A person who declines
+/// still counts as able, so a decline never hands the decision to the stopped persons.
+pub(crate) fn needs_stopped_persons(state: &Authority, intent: &SovereignActionIntentV1) -> bool {
     let (ActionPayload::ResetFrozen(reset), Some(governance)) =
         (&intent.payload, &state.governance)
     else {
@@ -206,7 +202,8 @@ pub(crate) fn is_needed_for_reset(
     };
     let able = able_persons(governance, intent);
     let unstopped = able.iter().filter(|it| stops_of(it).next().is_none());
-    stops_of(person).all(|it| reset.grounds.contains(&it.number))
+    let mut persons = governance.human_keys.values().map(|it| &it.key.subject_id);
+    persons.all(|person| stops_of(person).all(|it| reset.grounds.contains(&it.number)))
         && (unstopped.count() as u64) < approvals_required(governance, intent)
 }
 

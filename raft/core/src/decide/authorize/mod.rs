@@ -21,7 +21,7 @@ pub(crate) use assertion::check_person_signed;
 pub use assertion::explain_answer;
 pub use human::check_approval;
 pub(super) use human::open_challenge;
-pub(crate) use human::{is_needed_for_reset, is_usable_key};
+pub(crate) use human::{is_usable_key, needs_stopped_persons};
 pub(super) use recorded::{record_approval, record_decline};
 
 use redlatch_types::event::{Accepted, Authorized, Basis, Event};
@@ -117,7 +117,7 @@ pub(super) fn by_policy(state: &Authority, submitted: &PolicyAuthorization) -> D
         digest,
         green,
     )?;
-    let variant_decision = policy::decide(governance, live, submitted)?;
+    let variant_decision = policy::decide(state, governance, live, submitted)?;
     Ok(issue_capability(
         state,
         &live.intent,

@@ -13,12 +13,13 @@ use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
 use super::VariantDecision;
 use crate::admit::PolicyAuthorization;
-use crate::authority::{Governance, Intent};
-use crate::decide::check_scope;
+use crate::authority::{Authority, Governance, Intent};
+use crate::decide::{check_scope, ensure};
 use crate::registry::matching_clauses;
 
 /// Decides by all clauses that match. Each of them must be satisfied.
 pub(super) fn decide(
+    state: &Authority,
     governance: &Governance,
     live: &Intent,
     submitted: &PolicyAuthorization,
@@ -31,6 +32,15 @@ pub(super) fn decide(
         return Err(Refusal::WrongVariant);
     }
     check_receipts(governance, intent, &submitted.receipts)?;
+    for receipt in &submitted.receipts {
+        // The journal has not seen the receipt before, so only the runner's clock tells its age.
+        let runner = governance.subject_by_key(receipt.key());
+        let since = runner.and_then(|it| state.trusted_since.get(&it.subject_id));
+        ensure(
+            since.is_none_or(|it| receipt.record().generated_at_clock > *it),
+            Refusal::Expired,
+        )?;
+    }
     for clause in &matched {
         check_clause(clause, &submitted.receipts)?;
     }
