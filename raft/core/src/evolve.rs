@@ -3,29 +3,34 @@
 //! It skips records that an event names and the state does not have. So even a replay of damaged
 //! leaves ends in some state and never in a panic.
 
+mod stops;
+
 use std::collections::BTreeMap;
 
-use redlatch_types::event::{Accepted, Authorized, Basis, ChainPlace, Event, Ground, Origination};
+use redlatch_types::event::{Accepted, Authorized, Basis, Event, Ground, Origination};
 use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::{
     AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, GenesisV1,
     HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1,
-    RedLatchReceiptV1, RedScope, RepositoryV1, RollbackOrderV1, RootActV1, SafetyActionIntentV1,
-    SafetyState, SovereignActionIntentV1, Text,
+    RepositoryV1, RootActV1, SafetyState, SovereignActionIntentV1, Text,
 };
 use redlatch_types::{
-    AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, GroundNumber, HumanKeyId,
-    IntentDigest, KeyEpoch, LatchNumber, MarkerNumber, MissionNumber, OutboxEpoch, PublicKey,
-    SubjectId, TickNumber, TransactionId,
+    AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, HumanKeyId, IntentDigest,
+    KeyEpoch, LatchNumber, MarkerNumber, MissionNumber, OutboxEpoch, PublicKey, SubjectId,
+    TickNumber, TransactionId,
 };
 
 use crate::authority::{
-    Attempt, Authority, Boot, Clock, EffectStage, FirstOutcome, Governance, Grant, HumanKey,
-    Intent, IntentStage, Latch, LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer,
-    Resource, Rollback, Transaction, TransactionStage,
+    Authority, Boot, Clock, EffectStage, FirstOutcome, Governance, Grant, HumanKey, Intent,
+    IntentStage, Latch, LatchState, OutboxWatermark, Permit, QuorumKey, RecordedAnswer, Resource,
+    Transaction, TransactionStage,
 };
 use crate::planted::Bug;
 use crate::{checks, evidence, gates, heads, intent_index, mission};
+use stops::{
+    attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched,
+    record_chain_position, rollback_ordered, stop_finished,
+};
 
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
@@ -248,119 +253,6 @@ fn effect_withheld(state: &mut Authority, id: &TransactionId) {
     let now = state.clock.state_time;
     set_effect(state, id, EffectStage::Withheld(now));
     release(state, id);
-}
-
-fn chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
-    outbox.number = number;
-    outbox.root = Some(root);
-    outbox.early.remove(&number);
-}
-
-fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntentV1) {
-    let stored_at = state.clock.state_time;
-    if let Some(latch) = state.latches.get_mut(&attempt.latch_epoch) {
-        latch.attempt = Some(Attempt {
-            intent: attempt.clone(),
-            stored_at,
-            prepared: None,
-        });
-    }
-}
-
-fn attempt_prepared(state: &mut Authority, number: LatchNumber, id: TransactionId) {
-    let latch = state.latches.get_mut(&number);
-    if let Some(attempt) = latch.and_then(|l| l.attempt.as_mut()) {
-        attempt.prepared = Some(id);
-    }
-}
-
-fn latch_claimed(state: &mut Authority, number: LatchNumber, id: TransactionId) {
-    if let Some(latch) = state.latches.get_mut(&number) {
-        latch.state = LatchState::Committing(id);
-    }
-}
-
-fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
-    let ordered = Rollback {
-        order: order.clone(),
-        answer: None,
-    };
-    state.rollbacks.insert(order.transaction_id, ordered);
-    heads::rollback_ordered(state, order);
-}
-
-fn stop_finished(state: &mut Authority, number: LatchNumber, id: TransactionId) {
-    // A replaced sentinel sends no acknowledgement, so its latch ends here.
-    if number <= state.outbox.begins_after {
-        state.latches.remove(&number);
-    } else if let Some(latch) = state.latches.get_mut(&number) {
-        latch.state = LatchState::Terminal(id);
-    }
-}
-
-/// Records a RED's place in the sentinel's chain.
-fn record_chain_position(
-    outbox: &mut OutboxWatermark,
-    receipt: &RedLatchReceiptV1,
-    place: ChainPlace,
-    envelope: &Envelope,
-) {
-    let (number, root) = (
-        receipt.sentinel_outbox_epoch,
-        receipt.sentinel_outbox_root_digest,
-    );
-    match place {
-        ChainPlace::Next => {
-            outbox.number = number;
-            outbox.root = Some(root);
-        }
-        ChainPlace::Early => {
-            outbox.early.insert(number, root);
-        }
-        ChainPlace::Broken | ChainPlace::Unreadable => {
-            outbox.broken.insert(envelope.digest());
-        }
-    }
-}
-
-fn latched(state: &mut Authority, receipt: &RedLatchReceiptV1, ground: &Ground) {
-    state.issued.latch = receipt.latch_epoch;
-    state.issued.ground = ground.number;
-    state.grounds.insert(ground.number, ground.clone());
-    let latch = Latch {
-        receipt: receipt.clone(),
-        state: LatchState::Pending,
-        attempt: None,
-    };
-    state.latches.insert(receipt.latch_epoch, latch);
-}
-
-fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
-    let subjects = state
-        .governance
-        .iter()
-        .filter(|it| it.feature_level >= SCOPE_LEVEL);
-    for subject in subjects.flat_map(|it| it.subjects.keys()) {
-        let scope = RedScope::Subject(subject.clone());
-        if grounds
-            .iter()
-            .filter_map(|it| state.grounds.get(it))
-            .any(|it| it.scopes.contains(&scope))
-        {
-            state
-                .trusted_since
-                .insert(subject.clone(), state.clock.state_time);
-        }
-    }
-    state.grounds.retain(|number, _| !grounds.contains(number));
-    // The cause of the stop may have been a runner, so every check runs again.
-    if !Bug::ResultOutlivesStop.planted() {
-        state.checks.clear();
-    }
-    // Forget answered rollbacks whose ground is reset. A rollback without an answer is still due.
-    let mut rollbacks = std::mem::take(&mut state.rollbacks);
-    rollbacks.retain(|_, it| it.answer.is_none() || state.is_frozen_by(it.order.latch_epoch));
-    state.rollbacks = rollbacks;
 }
 
 /// Changes the governance in force. Does nothing before the genesis.

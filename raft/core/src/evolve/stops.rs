@@ -1,0 +1,123 @@
+//! Applies the events of the stop path: the chain of REDs, latches, attempts, rollback orders and resets.
+
+use redlatch_types::event::{ChainPlace, Ground};
+use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::records::{RedLatchReceiptV1, RedScope, RollbackOrderV1, SafetyActionIntentV1};
+use redlatch_types::{Digest, Envelope, GroundNumber, LatchNumber, OutboxEpoch, TransactionId};
+
+use crate::authority::{Attempt, Authority, Latch, LatchState, OutboxWatermark, Rollback};
+use crate::heads;
+use crate::planted::Bug;
+
+pub(super) fn chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
+    outbox.number = number;
+    outbox.root = Some(root);
+    outbox.early.remove(&number);
+}
+
+pub(super) fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntentV1) {
+    let stored_at = state.clock.state_time;
+    if let Some(latch) = state.latches.get_mut(&attempt.latch_epoch) {
+        latch.attempt = Some(Attempt {
+            intent: attempt.clone(),
+            stored_at,
+            prepared: None,
+        });
+    }
+}
+
+pub(super) fn attempt_prepared(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+    let latch = state.latches.get_mut(&number);
+    if let Some(attempt) = latch.and_then(|l| l.attempt.as_mut()) {
+        attempt.prepared = Some(id);
+    }
+}
+
+pub(super) fn latch_claimed(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+    if let Some(latch) = state.latches.get_mut(&number) {
+        latch.state = LatchState::Committing(id);
+    }
+}
+
+pub(super) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
+    let ordered = Rollback {
+        order: order.clone(),
+        answer: None,
+    };
+    state.rollbacks.insert(order.transaction_id, ordered);
+    heads::rollback_ordered(state, order);
+}
+
+pub(super) fn stop_finished(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+    // A replaced sentinel sends no acknowledgement, so its latch ends here.
+    if number <= state.outbox.begins_after {
+        state.latches.remove(&number);
+    } else if let Some(latch) = state.latches.get_mut(&number) {
+        latch.state = LatchState::Terminal(id);
+    }
+}
+
+/// Records a RED's place in the sentinel's chain.
+pub(super) fn record_chain_position(
+    outbox: &mut OutboxWatermark,
+    receipt: &RedLatchReceiptV1,
+    place: ChainPlace,
+    envelope: &Envelope,
+) {
+    let (number, root) = (
+        receipt.sentinel_outbox_epoch,
+        receipt.sentinel_outbox_root_digest,
+    );
+    match place {
+        ChainPlace::Next => {
+            outbox.number = number;
+            outbox.root = Some(root);
+        }
+        ChainPlace::Early => {
+            outbox.early.insert(number, root);
+        }
+        ChainPlace::Broken | ChainPlace::Unreadable => {
+            outbox.broken.insert(envelope.digest());
+        }
+    }
+}
+
+pub(super) fn latched(state: &mut Authority, receipt: &RedLatchReceiptV1, ground: &Ground) {
+    state.issued.latch = receipt.latch_epoch;
+    state.issued.ground = ground.number;
+    state.grounds.insert(ground.number, ground.clone());
+    let latch = Latch {
+        receipt: receipt.clone(),
+        state: LatchState::Pending,
+        attempt: None,
+    };
+    state.latches.insert(receipt.latch_epoch, latch);
+}
+
+pub(super) fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
+    let subjects = state
+        .governance
+        .iter()
+        .filter(|it| it.feature_level >= SCOPE_LEVEL);
+    for subject in subjects.flat_map(|it| it.subjects.keys()) {
+        let scope = RedScope::Subject(subject.clone());
+        if grounds
+            .iter()
+            .filter_map(|it| state.grounds.get(it))
+            .any(|it| it.scopes.contains(&scope))
+        {
+            state
+                .trusted_since
+                .insert(subject.clone(), state.clock.state_time);
+        }
+    }
+    state.grounds.retain(|number, _| !grounds.contains(number));
+    // The cause of the stop may have been a runner, so every check runs again.
+    if !Bug::ResultOutlivesStop.planted() {
+        state.checks.clear();
+    }
+    // Forget answered rollbacks whose ground is reset. A rollback without an answer is still due.
+    let mut rollbacks = std::mem::take(&mut state.rollbacks);
+    rollbacks.retain(|_, it| it.answer.is_none() || state.is_frozen_by(it.order.latch_epoch));
+    state.rollbacks = rollbacks;
+}
