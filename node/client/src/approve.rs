@@ -38,7 +38,7 @@ use crate::intent::cause::check_approvable;
 use crate::intent::report::fetch_advice;
 use crate::intent::watch::{Completion, Watch};
 use crate::progress::Progress;
-use crate::propose::grants::step_after;
+
 use person::{Answer, Person, Question, Recorded};
 
 /// How often the approval is sent again while other approvals are missing. Below the feature level at which the
@@ -101,7 +101,7 @@ async fn approve(
     decider.send_approval(&question, &approval, until).await?;
     let completion = decider.wait(request.intent, &approval, until).await?;
     if let ActionPayload::ResetFrozen(reset) = &intent.payload
-        && let Some(step) = step_after(reset, decider.person.in_force())
+        && let Some(step) = decider.person.in_force().step_after(reset)
     {
         client.reporter().notice(step);
     }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use redlatch_journal::decide::reset_lowers;
 use redlatch_journal::evidence::Canary;
 use redlatch_journal::registry::{ADMISSION_LEVEL, Classification, FEATURE_LEVEL, classify};
 use redlatch_link::exit::ExitCode;
@@ -12,7 +13,7 @@ use redlatch_types::event::Ground;
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
     ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1,
-    RosterV1, SafetyKernelV1, SafetyState,
+    ResetPayload, RosterV1, SafetyKernelV1, SafetyState,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{
@@ -303,6 +304,26 @@ impl InForce {
                 Err(usage(format!("{realm} has several gates")).hint("name one with --executor"))
             }
         }
+    }
+
+    /// The subjects whose grants need a restoration after this reset. The answer is the same before and after the reset.
+    pub fn subjects_to_restore(&self, reset: &ResetPayload) -> BTreeSet<&str> {
+        let needs_restoration = |it: &&AutonomyGrantV1| {
+            let is_lowered = it.restorable_tier_optional.is_some();
+            self.feature_level >= ADMISSION_LEVEL
+                && (is_lowered || reset_lowers(self.grounds.iter(), reset, it))
+        };
+        let grants = self.grants.iter().map(|(it, _)| it);
+        let found = grants.filter(needs_restoration);
+        found.map(|it| it.subject_id.as_str()).collect()
+    }
+
+    /// Names the restoration that must follow this reset, if there is one.
+    pub(crate) fn step_after(&self, reset: &ResetPayload) -> Option<String> {
+        let subjects = Vec::from_iter(self.subjects_to_restore(reset)).join(", ");
+        (!subjects.is_empty()).then(|| {
+        format!("after the reset, the grants of {subjects} are at tier A0. Restore them: redlatch propose grant restore")
+    })
     }
 }
 

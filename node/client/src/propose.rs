@@ -503,7 +503,7 @@ fn reset(
             "warning: the journal will not carry out this reset. Name only grounds in force, and all that share a \
              scope with them: redlatch governance lists them",
         );
-    } else if let Some(step) = grants::step_after(&reset, in_force) {
+    } else if let Some(step) = in_force.step_after(&reset) {
         reporter.notice(step);
     }
     Ok(reset)

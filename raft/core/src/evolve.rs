@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use redlatch_types::event::{Accepted, Authorized, Basis, Event, Ground, Origination};
 use redlatch_types::limits::{COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::{
-    AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, GenesisV1,
-    HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, RecoveryV1,
-    RepositoryV1, RootActV1, SafetyState, SovereignActionIntentV1, Text,
+    AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1,
+    ConstitutionV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind,
+    OwnerChallengeV1, RecoveryV1, RepositoryV1, RootActV1, SafetyState, SovereignActionIntentV1,
+    Text,
 };
 use redlatch_types::{
     AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, HumanKeyId, IntentDigest,
@@ -89,17 +90,11 @@ pub fn evolve(state: &mut Authority, event: &Event) {
         Event::QuorumKeyActivated(epoch, key, it, _) => key_activated(state, *epoch, *key, *it),
         // The epoch that is published in the same entry also says that there is no key.
         Event::QuorumKeyVoided(_) => govern(state, |it| it.quorum_key = None),
-        Event::ConstitutionAmended(new) => {
-            checks::amended(state, new);
-            heads::forget_free(state);
-        }
+        Event::ConstitutionAmended(new) => constitution_amended(state, new),
         Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
             govern(state, |it| it.roster = (**roster).clone());
         }
-        Event::FeatureLevelRaised(level, _) => {
-            govern(state, |it| it.feature_level = *level);
-            heads::forget_free(state);
-        }
+        Event::FeatureLevelRaised(level, _) => level_raised(state, *level),
         Event::EpochPublished(epoch) => govern(state, |it| it.epoch = (**epoch).clone()),
         Event::SubjectChanged(subject) => govern(state, |it| subject_changed(it, subject)),
         Event::HumanKeyChanged(key) => govern(state, |it| human_key_changed(it, key)),
@@ -260,6 +255,16 @@ fn govern(state: &mut Authority, change: impl FnOnce(&mut Governance)) {
     if let Some(governance) = &mut state.governance {
         change(governance);
     }
+}
+
+fn constitution_amended(state: &mut Authority, next: &ConstitutionV1) {
+    checks::amended(state, next);
+    heads::forget_free(state);
+}
+
+fn level_raised(state: &mut Authority, level: u64) {
+    govern(state, |it| it.feature_level = level);
+    heads::forget_free(state);
 }
 
 fn key_activated(state: &mut Authority, epoch: KeyEpoch, group_key: PublicKey, package: Digest) {

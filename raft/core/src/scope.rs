@@ -5,20 +5,20 @@
 //! ```
 //!
 //! The fence, the dispatch of jobs and the status for gates all ask [`Authority::reach`]. A new command does not compile
-//! until `acts_of` says which acts it makes. A command without an act only records, declines or stops something.
+//! until `main_act` says what it does. A command without an act only records, declines or stops something.
 
 use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActorKind, EvidenceActV1, MissionActV1, MissionCommandV1, MissionDecision, ReviewVerdict,
-    RunActV1, SovereignActionIntentV1,
+    ActorKind, EvidenceActV1, LandPayload, MissionActV1, MissionAnswerV1, MissionCommandV1,
+    MissionDecision, ReviewVerdict, RunActV1, SovereignActionIntentV1,
 };
 use redlatch_types::{
     IntentDigest, MissionNumber, Name, PublicKey, Refusal, SubjectId, TransactionId,
 };
 
 use crate::admit::Command;
-use crate::authority::{Authority, Governance, Intent};
+use crate::authority::{Authority, Intent};
 use crate::decide::fence::check_stops;
 use crate::decide::needs_stopped_persons;
 use crate::mission::Mission;
@@ -168,64 +168,56 @@ impl Authority {
 }
 
 /// The acts of a command that `decide` has accepted.
-pub(crate) fn acts_of<'a>(
-    state: &'a Authority,
-    governance: &'a Governance,
-    command: &'a Command,
-) -> Vec<Act<'a>> {
-    let signer = |key: &PublicKey| governance.subject_by_key(key).map(|it| &it.subject_id);
+pub(crate) fn acts_of<'a>(state: &'a Authority, command: &'a Command) -> Vec<Act<'a>> {
+    let mut acts = Vec::from_iter(main_act(state, command));
+    if let Command::AuthorizePolicy(it) = command {
+        let runners = it.receipts.iter().filter_map(|it| signer(state, it.key()));
+        acts.extend(runners.map(Act::Statement));
+    }
+    acts
+}
+
+fn signer<'a>(state: &'a Authority, key: &PublicKey) -> Option<&'a SubjectId> {
+    Some(&state.governance.as_ref()?.subject_by_key(key)?.subject_id)
+}
+
+fn step_of<'a>(state: &'a Authority, id: &TransactionId) -> Option<Act<'a>> {
+    let binding = &state.transactions.get(id)?.transaction.binding;
+    state.intents.get(&binding.intent_digest).map(Act::Intent)
+}
+
+fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
+    let signer = |key: &PublicKey| signer(state, key);
     let step = |digest: &IntentDigest| state.intents.get(digest).map(Act::Intent);
-    let step_of = |id: &TransactionId| {
-        step(
-            &state
-                .transactions
-                .get(id)?
-                .transaction
-                .binding
-                .intent_digest,
-        )
-    };
-    let act = || match command {
+    let check =
+        |land: &'a LandPayload, key| Some(Act::Check(&land.resource.repository, signer(key)?));
+    match command {
         Command::Authorize(it) => step(&it.intent_digest),
         Command::AuthorizeHuman(it) => step(&it.intent_digest),
         Command::AuthorizePolicy(it) => step(&it.intent_digest),
         Command::Prepare(intent, _) => step(intent),
         Command::Activate(_) if Bug::ActivationUnfenced.planted() => None,
-        Command::Commit(id) | Command::Activate(id) => step_of(id),
-        Command::ClaimEffect(it) => step_of(&it.record().transaction_id),
+        Command::Commit(id) | Command::Activate(id) => step_of(state, id),
+        Command::ClaimEffect(it) => step_of(state, &it.record().transaction_id),
         Command::ActivateQuorumKey(_)
         | Command::AdvanceRoster(_)
         | Command::RaiseFeatureLevel(_) => Some(Act::Organism),
         Command::RecordApproval(it) => {
             let challenge = state.challenges.get(&it.record().challenge_id)?;
             let live = state.intents.get(&challenge.binding.intent_digest)?;
-            Some(Act::Consent(
-                &challenge.approver_subject_id,
-                Some(&live.intent),
-            ))
+            let person = &challenge.approver_subject_id;
+            Some(Act::Consent(person, Some(&live.intent)))
         }
-        Command::RequestCheck(it) => Some(Act::Check(
-            &it.payload.land.resource.repository,
-            signer(it.envelope.key())?,
-        )),
+        Command::RequestCheck(it) => check(&it.payload.land, it.envelope.key()),
         Command::ReportCheck(it) => {
             let job = state.checks.get(&it.record().job_id()?)?;
-            Some(Act::Check(
-                &job.request.land.resource.repository,
-                signer(it.key())?,
-            ))
+            check(&job.request.land, it.key())
         }
         Command::Mission(it) => act_in_mission(state, &it.payload, signer(it.envelope.key())?),
         Command::VerifyMission(it) => {
             Some(Act::Proof(it.record.mission, signer(it.statement.key())?))
         }
-        Command::AnswerMission(it) => match it.record.decision {
-            MissionDecision::Confirm | MissionDecision::Approve | MissionDecision::Unblock(_) => {
-                let key = governance.human_keys.get(&it.record.assertion.key_id)?;
-                Some(Act::Consent(&key.key.subject_id, None))
-            }
-            MissionDecision::Decline | MissionDecision::Close(_) => None,
-        },
+        Command::AnswerMission(it) => act_of_answer(state, &it.record),
         Command::Evidence(it) => act_about_evidence(state, &it.payload, signer(it.envelope.key())?),
         // A frozen intent and a challenge permit nothing. Without them no person could propose a reset, or decline.
         Command::FreezeIntent(_) | Command::OpenChallenge(_) => None,
@@ -250,17 +242,18 @@ pub(crate) fn acts_of<'a>(
         | Command::Rejoin(_)
         | Command::CountBoot(_)
         | Command::Checkpoint => None,
-    };
-    let mut acts = Vec::from_iter(act());
-    if let Command::AuthorizePolicy(it) = command {
-        acts.extend(
-            it.receipts
-                .iter()
-                .filter_map(|it| signer(it.key()))
-                .map(Act::Statement),
-        );
     }
-    acts
+}
+
+fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswerV1) -> Option<Act<'a>> {
+    match answer.decision {
+        MissionDecision::Confirm | MissionDecision::Approve | MissionDecision::Unblock(_) => {
+            let keys = &state.governance.as_ref()?.human_keys;
+            let person = &keys.get(&answer.assertion.key_id)?.key.subject_id;
+            Some(Act::Consent(person, None))
+        }
+        MissionDecision::Decline | MissionDecision::Close(_) => None,
+    }
 }
 
 fn act_in_mission<'a>(

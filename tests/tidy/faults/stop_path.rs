@@ -28,7 +28,7 @@ pub(super) const STOP_PATH: [Case; 14] = [
             ),
             (
                 "the simulator detects a commit after the latch",
-                "rejects_a_commit_after_the_latch",
+                "rejects_an_act_in_the_scope_of_a_latch",
             ),
         ],
     ),

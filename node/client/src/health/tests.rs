@@ -1,3 +1,5 @@
+//! Each problem that the verdict names, and its effect.
+
 use std::collections::BTreeMap;
 
 use redlatch_kit::id;

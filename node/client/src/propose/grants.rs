@@ -1,15 +1,13 @@
 //! Renews a grant, and restores grants after a reset.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use redlatch_journal::decide::reset_lowers;
 use redlatch_link::file;
 use redlatch_link::text::pasted_id;
 use redlatch_types::Digest;
-use redlatch_types::limits::ADMISSION_LEVEL;
+
 use redlatch_types::records::{
-    AutonomyGrantV1, RenewalPayload, ResetPayload, RestorationPayload, RestoredGrant, Tier,
+    AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier,
 };
 
 use crate::client::request::Content;
@@ -191,26 +189,6 @@ fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
     ))
 }
 
-/// The subjects whose grants need a restoration after this reset. The answer is the same before and after the reset.
-pub fn subjects_to_restore<'a>(in_force: &'a InForce, reset: &ResetPayload) -> BTreeSet<&'a str> {
-    let needs_restoration = |it: &&AutonomyGrantV1| {
-        let is_lowered = it.restorable_tier_optional.is_some();
-        in_force.feature_level >= ADMISSION_LEVEL
-            && (is_lowered || reset_lowers(in_force.grounds.iter(), reset, it))
-    };
-    let grants = in_force.grants.iter().map(|(it, _)| it);
-    let found = grants.filter(needs_restoration);
-    found.map(|it| it.subject_id.as_str()).collect()
-}
-
-/// Names the restoration that must follow this reset, if there is one.
-pub(crate) fn step_after(reset: &ResetPayload, in_force: &InForce) -> Option<String> {
-    let subjects = Vec::from_iter(subjects_to_restore(in_force, reset)).join(", ");
-    (!subjects.is_empty()).then(|| {
-        format!("after the reset, the grants of {subjects} are at tier A0. Restore them: redlatch propose grant restore")
-    })
-}
-
 /// The grant with this id, or the only grant of this subject.
 pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrantV1, Failure> {
     let [grant] = named(in_force, name)?[..] else {
@@ -290,7 +268,7 @@ mod tests {
     #[test]
     fn a_reset_names_the_restoration_only_if_a_grant_needs_one() {
         let mut rules = rules();
-        let reset = ResetPayload {
+        let reset = redlatch_types::records::ResetPayload {
             grounds: vec![GroundNumber(1)],
             cause: Text::lossy("a drill"),
         };
@@ -307,13 +285,17 @@ mod tests {
                 cause: GroundCause::Latch(LatchNumber(1)),
             }];
             assert_eq!(
-                step_after(&reset, &rules).is_some(),
+                rules.step_after(&reset).is_some(),
                 is_named,
                 "{subject} at {level}"
             );
         }
         rules.grounds.clear();
         lower(&mut rules);
-        assert!(step_after(&reset, &rules).is_some_and(|it| it.contains("grants of agent are")));
+        assert!(
+            rules
+                .step_after(&reset)
+                .is_some_and(|it| it.contains("grants of agent are"))
+        );
     }
 }

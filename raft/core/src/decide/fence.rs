@@ -47,12 +47,12 @@ pub(crate) fn fence(state: &Authority, act: Act<'_>) -> Result<(), Refusal> {
 
 /// Refuses a command that has passed its own checks, if a stop covers one of its acts.
 pub(super) fn fence_command(state: &Authority, command: &Command) -> Result<(), Refusal> {
-    let governance = state.governance.as_ref();
-    let Some(governance) = governance.filter(|it| it.feature_level >= SCOPE_LEVEL) else {
+    let level = state.feature_level();
+    if level < SCOPE_LEVEL {
         return Ok(());
-    };
-    let mut acts = acts_of(state, governance, command).into_iter();
-    acts.try_for_each(|it| check_stops(state, it, governance.feature_level))
+    }
+    let mut acts = acts_of(state, command).into_iter();
+    acts.try_for_each(|it| check_stops(state, it, level))
 }
 
 /// Refuses an act that a latch or freeze covers, by the rules of a feature level. Only a reset passes a freeze that covers

@@ -16,8 +16,11 @@ use crate::planted::Bug;
 
 /// The first mission that holds the unused word of a stopped party, and that party.
 pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &SubjectId)> {
-    let is_planted = Bug::StoppedRunnerProves.planted() || Bug::StoppedPersonDecides.planted();
-    if state.grounds.is_empty() || state.feature_level() < SCOPE_LEVEL || is_planted {
+    if state.grounds.is_empty()
+        || state.feature_level() < SCOPE_LEVEL
+        || Bug::StoppedRunnerProves.planted()
+        || Bug::StoppedPersonDecides.planted()
+    {
         return None;
     }
     let is_stopped = |party: &&SubjectId| {

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use redlatch_client::in_force::InForce;
-use redlatch_client::propose::grants::subjects_to_restore;
+
 use redlatch_journal::summary::{head, terms_of};
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AutonomyGrantV1, BlockPayload, ClientIdentityV1, GrantPayload,
@@ -63,7 +63,7 @@ fn reset(
     reset: &ResetPayload,
     rules: &InForce,
 ) -> Markup {
-    let lowered = subjects_to_restore(rules, reset);
+    let lowered = rules.subjects_to_restore(reset);
     let (view, history) = (context.live(), context.history.read());
     html! {
         (free_text(intent.proposer_subject_id.as_str(), &[("cause", reset.cause.as_str())]))
