@@ -6,7 +6,7 @@
 //! | act | stopped by `everything`, and by a RED on |
 //! |---|---|
 //! | a step of an intent | the intent, its class, its subjects, its realm, the source of its release, and its mission |
-//! | a step of a mission | the mission, its agents, its places, and the class of promotions if it is a release |
+//! | a step of a mission | the mission, its proposer and agents, its places, and the class of promotions if it is a release |
 //! | a step of a run | its mission, the class of landings, and the worker or reviewer |
 //! | a proof, a gate, a review | its mission, and the signer |
 //! | a check | its repository, the class of landings, and the signer |
@@ -93,6 +93,7 @@ struct Intent {
 #[derive(Clone, Debug)]
 struct Mission {
     scope: MissionScopeV1,
+    proposer: Option<SubjectId>,
     agent: SubjectId,
     /// The agent for which workers act.
     principal: Option<SubjectId>,
@@ -216,8 +217,7 @@ impl Acts {
         if let Some(number) = number.and_then(|it| it.number())
             && let Some(mission) = self.missions.get(&number).filter(|_| self.is_strict())
         {
-            scopes.extend(mission.places());
-            scopes.extend(mission.principal.clone().map(RedScope::Subject));
+            scopes.extend(mission.scopes(number, true));
             if intent.promoted_manifest().is_some() {
                 rests_on.extend(mission.gates.values().map(|it| vec![it.clone()]));
                 rests_on.push(mission.reviews.clone());
@@ -315,10 +315,11 @@ impl Acts {
         position: u64,
         event: &MissionEventV1,
     ) -> Option<(String, Cover, Results)> {
-        if let MissionChange::Drafted(scope) = &event.change {
-            self.missions.insert(event.mission, Mission::new(scope));
-        }
         let (signer, is_strict) = (self.signer_of(&event.basis), self.is_strict());
+        if let MissionChange::Drafted(scope) = &event.change {
+            let mission = Mission::new(scope, signer.clone());
+            self.missions.insert(event.mission, mission);
+        }
         let signed = signer.clone().map(|it| (it, position));
         let mission = self.missions.get_mut(&event.mission)?;
         let mut rests_on = mission.follow(&event.change, signed);
@@ -366,9 +367,10 @@ impl Acts {
 }
 
 impl Mission {
-    fn new(scope: &MissionScopeV1) -> Mission {
+    fn new(scope: &MissionScopeV1, proposer: Option<SubjectId>) -> Mission {
         Mission {
             scope: scope.clone(),
+            proposer,
             agent: scope.first_agent.clone(),
             principal: None,
             confirmations: Vec::new(),
@@ -418,10 +420,6 @@ impl Mission {
         work.any(|it| it.workers.contains(agent))
     }
 
-    fn places(&self) -> impl Iterator<Item = RedScope> {
-        self.scope.places.iter().cloned().map(RedScope::Repository)
-    }
-
     /// The scopes whose stop covers a step of the mission.
     fn scopes(&self, number: MissionNumber, is_strict: bool) -> BTreeSet<RedScope> {
         let agents = self.principal.iter().chain([&self.agent]).cloned();
@@ -431,7 +429,8 @@ impl Mission {
             let mut steps = self.scope.steps.iter();
             let is_release = steps.any(|it| it.terms.release_optional.is_some());
             scopes.extend(is_release.then_some(RedScope::ActionClass(ActionClass::ReleasePromote)));
-            scopes.extend(self.places());
+            scopes.extend(self.scope.places.iter().cloned().map(RedScope::Repository));
+            scopes.extend(self.proposer.clone().map(RedScope::Subject));
         }
         scopes
     }

@@ -8,16 +8,67 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::RedScope;
-use redlatch_types::{GroundNumber, LatchNumber, SubjectId};
+use redlatch_types::{GroundNumber, IntentDigest, LatchNumber, SubjectId};
 
 use crate::acts::{Act, Cover};
 use crate::facts::Fact;
+
+/// By intent of a reset: the grounds that the reset names.
+pub type Resets = BTreeMap<IntentDigest, BTreeSet<GroundNumber>>;
+
+/// Checks only the steps of intents, by the scopes that each intent itself names. [`check_acts`] knows all acts.
+///
+/// # Errors
+/// The first positive step in a stopped scope.
+pub fn check(facts: &BTreeMap<u64, Fact>, resets: &Resets) -> Result<(), String> {
+    let mut covers = BTreeMap::from_iter(
+        resets
+            .iter()
+            .map(|(it, grounds)| (*it, Cover::Reset(grounds.clone()))),
+    );
+    let (mut intents, mut acts) = (BTreeMap::new(), BTreeMap::new());
+    let is_change =
+        |it: &RedScope| matches!(it, RedScope::ActionClass(class) if !class.is_operational());
+    for (position, fact) in facts {
+        let intent = if let Fact::Positive {
+            intent,
+            transaction,
+            ..
+        } = fact
+        {
+            intents.extend(transaction.map(|it| (it, *intent)));
+            Some(intent)
+        } else if let Fact::Claimed(transaction) | Fact::Activated(transaction) = fact {
+            intents.get(transaction)
+        } else {
+            if let Fact::Frozen { intent, scopes, .. } = fact
+                && !scopes.iter().any(is_change)
+            {
+                covers.insert(*intent, Cover::Scopes(scopes.clone()));
+            }
+            continue;
+        };
+        let cover = intent
+            .and_then(|it| covers.get(it))
+            .cloned()
+            .unwrap_or(Cover::AnyStop);
+        acts.insert(
+            *position,
+            Act {
+                what: format!("{fact:?}"),
+                cover,
+                void: None,
+            },
+        );
+    }
+    check_acts(facts, &acts)
+}
 
 /// Checks the acts of a journal against its facts. Both are listed by position.
 ///
 /// # Errors
 /// The first act that a stop should have prevented.
-pub fn check(facts: &BTreeMap<u64, Fact>, acts: &BTreeMap<u64, Act>) -> Result<(), String> {
+pub fn check_acts(facts: &BTreeMap<u64, Fact>, acts: &BTreeMap<u64, Act>) -> Result<(), String> {
     let mut stops = Stops::default();
     for (position, fact) in facts {
         stops.apply(fact);
@@ -133,7 +184,15 @@ mod tests {
         let (what, void) = (String::new(), None);
         let acts = BTreeMap::from([(facts.len() as u64, Act { what, cover, void })]);
         let facts = facts.iter().cloned().chain([Fact::Other("act")]);
-        check(&(0..).zip(facts).collect(), &acts).is_ok()
+        check_acts(&(0..).zip(facts).collect(), &acts).is_ok()
+    }
+
+    #[test]
+    fn judges_a_step_of_an_unknown_intent_by_the_facts_alone() {
+        let claim = Fact::Claimed(redlatch_types::TransactionId(redlatch_types::Digest::ZERO));
+        let verdict = |facts: [Fact; 2]| check(&(0..).zip(facts).collect(), &Resets::new());
+        assert!(verdict([claim.clone(), latched(1, "agent")]).is_ok());
+        assert!(verdict([latched(1, "agent"), claim]).is_err());
     }
 
     #[test]

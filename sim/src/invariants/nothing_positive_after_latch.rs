@@ -8,5 +8,5 @@ pub(super) const INVARIANT: Invariant = Invariant {
     id: "nothing_positive_after_latch",
     statement: "between a latch and its reset nothing in its scope starts, commits or counts, and what a stopped party has signed before stays void",
     reason: "M1-I34, M1-L4",
-    check: |history| latches::check(&history.facts, &history.journal.acts.by_position),
+    check: |history| latches::check_acts(&history.facts, &history.journal.acts.by_position),
 };

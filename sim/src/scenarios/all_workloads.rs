@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::{another_leader, expect, first_leader};
 use crate::faults::Fault;
-use crate::history::Fact;
 use crate::liveness::settle;
 use crate::workload::{Counts, Workload};
 use crate::world::{Failure, World};
@@ -30,10 +29,10 @@ pub(super) async fn under_reds(world: &mut World) -> Result<Counts, Failure> {
     let what = "a RED has met each kind of work, and every stop is reset";
     world.until(what, DRILL_TIMEOUT, is_over).await?;
     settle(world, &load, &[]).await?;
-    let history = world.stage.history();
-    let is_rollback = |it: &Fact| *it == Fact::Other("rollback_ordered");
-    expect(history.facts.values().any(is_rollback), || {
-        "no RED has undone a landing".to_owned()
+    let journal = &world.stage.history().journal;
+    let counts = [journal.rollbacks.len(), journal.admitted.len()];
+    expect(!counts.contains(&0), || {
+        format!("the drill lacks a rollback or an admission: {counts:?}")
     })?;
     Ok(load.counts())
 }

@@ -27,7 +27,7 @@ use crate::seed::Rng;
 /// The realm of calls and releases, and its gate.
 const REALM: &str = "ops";
 const EFFECTOR: &str = "effector";
-/// The agent of every mission, the one that lands outside missions, and the one that calls.
+/// The agent of every mission, the one that lands outside missions, and the one that calls and proposes missions.
 pub(super) const PRINCIPAL: &str = "agent-1";
 const LANDER: &str = "agent-5";
 const CALLER: &str = "agent-6";
@@ -94,8 +94,13 @@ impl<'a> Careless<'a> {
         (!has_check).then(|| self.toggle_protection())
     }
 
-    /// The operator proposes to admit an agent, or to protect or free `topic`.
-    pub(super) fn change_organism(&mut self) -> Option<Move> {
+    /// The operator proposes to protect or free `topic`.
+    pub(super) fn propose_protection(&mut self) -> Option<Move> {
+        self.propose_change(self.toggle_protection())
+    }
+
+    /// The operator proposes to admit an agent.
+    pub(super) fn propose_admission(&mut self) -> Option<Move> {
         let mut subject = client(self.organism, self.governance.subjects.len() as u64, 1);
         let (name, keys) = (subject.subject_id.as_str(), [subject.public_key]);
         subject.admission_optional = Some(Box::new(admission(self.organism, "agent", name, &keys)));
@@ -104,11 +109,7 @@ impl<'a> Careless<'a> {
             human_keys: Vec::new(),
             grant_optional: None,
         }));
-        let payload = match self.rng.percent(50) {
-            true => ActionPayload::SubjectChange(Box::new(admit)),
-            false => self.toggle_protection(),
-        };
-        self.propose_change(payload)
+        self.propose_change(ActionPayload::SubjectChange(Box::new(admit)))
     }
 
     /// The operator proposes the reset, once every stop is complete.
@@ -497,7 +498,7 @@ impl<'a> Careless<'a> {
             }
         };
         let (head, act) = (0, MissionActV1::New(Box::new(brief)));
-        self.act("draft", PRINCIPAL, &MissionCommandV1 { mission, head, act })
+        self.act("draft", CALLER, &MissionCommandV1 { mission, head, act })
     }
 
     /// The next report about a run: its kind, its signer, the run and the act. `Err` has the landing that is due.

@@ -4,7 +4,7 @@
 //!   random moves ─▶ RED, the move that it aims at, RED ─▶ random moves under the stop ─▶ reset ─▶ …
 //! ```
 //!
-//! The officer uses each of [`AIMS`] once, in the order in which the seed offers them. Other REDs have random scopes.
+//! The officer uses each of [`AIMS`] once, as soon as the seed offers its kind of move. Other REDs have random scopes.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ use crate::world::World;
 /// `mission` is the live mission, and `intent` is a prepared one. `rollback` undoes the landing of the open release.
 type Aim = (&'static str, &'static str, &'static str);
 
-const AIMS: [Aim; 36] = [
+const AIMS: [Aim; 37] = [
     ("request", "repository:repo", ""),
     ("check", "subject:runner", ""),
     ("check", "", "subject:runner"),
@@ -58,6 +58,7 @@ const AIMS: [Aim; 36] = [
     ("judge", "mission", "subject:person"),
     ("prove", "subject:runner", ""),
     ("prove", "repository:repo", ""),
+    ("prove", "subject:agent-6", ""),
     ("start", "subject:agent-2", ""),
     ("deliver", "subject:agent-1", ""),
     ("review", "subject:agent-4", ""),
@@ -78,7 +79,7 @@ const RANDOM_PERCENT: u64 = 20;
 /// How many turns the parties get under a complete stop, before the reset is proposed.
 const TURNS: u64 = 15;
 /// After one of this many resets the operator changes the organism.
-const RESETS_PER_CHANGE: u64 = 5;
+const RESETS_PER_CHANGE: u64 = 4;
 /// A change has this many steps after its freeze.
 const CHANGE_STEPS: u64 = 6;
 const TURN_PAUSE: Duration = Duration::from_millis(5);
@@ -96,7 +97,8 @@ struct Drill {
 }
 
 impl Workload {
-    /// Starts the drill. The counter `drills` rises when every aim is used and every stop is reset.
+    /// Starts the drill. The counter `drills` rises when every aim is used, every stop is reset, and the last mission has
+    /// ended.
     pub(crate) fn for_drill(world: &World) -> Workload {
         let load = Workload::idle(world);
         world.spawn(keep_stop_path_proven(load.clone()));
@@ -142,11 +144,17 @@ impl Drill {
                 break;
             }
             if round % RESETS_PER_CHANGE == 0 {
-                self.turn(|it| it.change_organism()).await;
+                match round / RESETS_PER_CHANGE % 3 {
+                    0 => self.turn(|it| it.propose_protection()).await,
+                    _ => self.turn(|it| it.propose_admission()).await,
+                }
                 for _ in 0..CHANGE_STEPS {
                     self.turn(govern).await;
                 }
             }
+        }
+        while self.holds(|it| it.missions.iter().any(|it| !it.live.is_empty())) {
+            self.turn(|it| it.any_move()).await;
         }
         // Every scenario ends with a proposal of this agent.
         let restore = |state: &Authority| {
@@ -194,8 +202,7 @@ impl Drill {
             let Some((kind, command)) = self.choose(|it| it.any_move()).await else {
                 continue;
             };
-            let aims = Vec::from_iter((0..self.aims.len()).filter(|it| self.aims[*it].0 == kind));
-            let (_, before, after) = match self.rng.one_of(&aims) {
+            let (_, before, after) = match self.aims.iter().position(|it| it.0 == kind) {
                 Some(aim) => self.aims.remove(aim),
                 None if is_random => self.rng.one_of(&AIMS).unwrap_or_default(),
                 None => Aim::default(),
