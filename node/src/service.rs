@@ -24,7 +24,7 @@ use std::sync::{Arc, PoisonError};
 
 use redlatch_link::transport;
 use redlatch_link::world::Monotonic;
-use redlatch_link::{PeerIdentity, server_type};
+use redlatch_link::{PeerIdentity, Role, server_type};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::{Authority, AuthorityServer};
@@ -55,6 +55,20 @@ impl<E: Engine> AuthorityService<E> {
                 .raft
                 .read(|state| access::check(&state.authority, &caller, access))?;
         }
+        // Tools such as `doctor` use the key of a runner or gate too, also while that service is down.
+        if !matches!(caller.role, Role::Runner | Role::Gate) {
+            self.0.last_calls.note(&caller);
+        }
+        Ok(caller)
+    }
+
+    /// The same for a call by which a service asks for its work, and so shows that it runs.
+    fn serving_caller<T>(
+        &self,
+        request: &Request<T>,
+        access: Access,
+    ) -> Result<PeerIdentity, Status> {
+        let caller = self.caller(request, access)?;
         self.0.last_calls.note(&caller);
         Ok(caller)
     }
@@ -68,7 +82,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::SubmitResponse>, Status> {
-        let caller = self.caller(&request, Access::AnyGate)?;
+        let caller = self.serving_caller(&request, Access::AnyGate)?;
         let begun = Monotonic::now();
         let answer = submit::submit(&self.0, caller.role, request.into_inner()).await;
         self.0.metrics.submitted(&answer, begun.elapsed());
@@ -178,7 +192,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::WorkRequest>,
     ) -> Result<Response<v1::WorkResponse>, Status> {
-        let caller = self.caller(&request, Access::Enrolled)?;
+        let caller = self.serving_caller(&request, Access::Enrolled)?;
         checks::work(&self.0, &caller, request.into_inner()).map(Response::new)
     }
 
@@ -243,7 +257,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::RollbacksRequest>,
     ) -> Result<Response<v1::RollbacksResponse>, Status> {
-        let caller = self.caller(&request, Access::AnyGate)?;
+        let caller = self.serving_caller(&request, Access::AnyGate)?;
         if caller.name != request.get_ref().executor {
             self.caller(&request, Access::Enrolled)?;
         }
@@ -255,7 +269,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::GateWorkRequest>,
     ) -> Result<Response<v1::GateWorkResponse>, Status> {
-        self.caller(&request, Access::Finishing)?;
+        self.serving_caller(&request, Access::Finishing)?;
         Ok(Response::new(
             read::gate_work(&self.0, request.get_ref()).await?,
         ))

@@ -21,6 +21,13 @@ impl Drop for Stop<'_> {
 }
 
 impl Story {
+    /// `doctor` also judges the organism, which one late beat makes unavailable for a moment.
+    fn wait_until_sound(&self, host: &str) {
+        eventually("doctor finds nothing", STEP_TIMEOUT, || {
+            (self.machines[host].run("redlatch doctor").code == Some(0)).then_some(())
+        });
+    }
+
     pub(super) fn live_through_the_second_month(&mut self, page: &Page<'_>) {
         let people = [("sam", Link::People)];
         for (name, link) in HOSTS.map(|it| (it, Link::Host)).into_iter().chain(people) {
@@ -299,7 +306,7 @@ impl Story {
             r#"redlatch propose check test --repository demo --runner build --command "make test""#,
         );
         land_checked(robin, "checked");
-        self.machines["build"].done("redlatch doctor");
+        self.wait_until_sound("build");
     }
 
     /// A worker and a reviewer join as in docs/operate/runner.md. Anna confirms their mission, and decides its landing.
@@ -338,7 +345,7 @@ impl Story {
         });
         robin.done("cd work && git pull -q origin main && ls feature");
         for name in ["coder", "critic"] {
-            self.machines[name].done("redlatch doctor");
+            self.wait_until_sound(name);
             self.running.remove(name);
         }
     }

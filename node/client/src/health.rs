@@ -73,7 +73,12 @@ impl Status {
         problems.extend(degraded);
         problems.extend(self.drifts.iter().filter(|it| it.is_known()).map(|it| {
             let text = format!("drift in {}", it.repository);
-            Problem::new(Effect::Degraded, text, "See redlatch status").at(&it.repository)
+            Problem::new(
+                Effect::Degraded,
+                text,
+                "Examine the drift that redlatch status lists",
+            )
+            .at(&it.repository)
         }));
         self.conclude(problems);
     }

@@ -163,20 +163,23 @@ impl Gate {
         Ok(())
     }
 
-    /// Repeats the last report, with the reason why the gate cannot look again.
+    /// Repeats the last report or makes the first one, with the reason why the gate cannot look again.
     ///
     /// # Errors
     /// As from [`Gate::report_survey`].
     pub async fn report_unknown(&self, reason: &str) -> Result<(), GateError> {
-        let Ok(last) = GateReportV1::from_canonical(&self.work(None, Vec::new()).await?.report)
-        else {
+        let work = self.work(None, Vec::new()).await?;
+        // Below feature level 9 the journal has neither protections nor reports.
+        if work.protection.is_empty() {
             return Ok(());
-        };
+        }
+        let last = GateReportV1::from_canonical(&work.report).ok();
+        let first = || GateReportV1::first(self.identity().repository.clone());
         let report = GateReportV1 {
             unknown: Text::lossy(reason),
-            ..last.clone()
+            ..last.clone().unwrap_or_else(first)
         };
-        self.replace_report(Some(&last), report).await
+        self.replace_report(last.as_ref(), report).await
     }
 }
 

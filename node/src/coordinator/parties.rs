@@ -27,6 +27,8 @@ const READ_DEADLINE: Duration = Duration::from_secs(2);
 const VOTER_DEADLINE: Duration = Duration::from_secs(40);
 /// How long an answer about health waits for the verifiers that are asked again.
 const RECHECK_DEADLINE: Duration = Duration::from_millis(500);
+/// How long a probe counts. A follower probes only during an outage, and must not repeat that as a later leader.
+const PROBE_AGE_MAX: Duration = Duration::from_secs(15);
 /// The time that a verifier usually gives its evaluators.
 const EVALUATION_USUAL: Duration = Duration::from_secs(20);
 /// Time limit for the sentinel's verdict.
@@ -99,8 +101,28 @@ pub(crate) struct PartyClients {
     answered: Mutex<BTreeMap<Party, Monotonic>>,
     /// How much longer than usual each verifier has said that its evaluators may take.
     extra_times: Mutex<BTreeMap<VerifierId, Duration>>,
-    /// What each party has said last about itself, or since when all its probes fail.
-    reports: Mutex<BTreeMap<Party, Result<v1::PartyReport, Monotonic>>>,
+    /// The last probe of each party.
+    reports: Mutex<BTreeMap<Party, Probe>>,
+}
+
+/// What the probes of a party have shown.
+struct Probe {
+    /// What the party has said last about itself. An open RED stays in it while the party is silent.
+    report: v1::PartyReport,
+    /// Since when all probes fail.
+    unreached_since: Option<Monotonic>,
+    /// When the last probe has ended.
+    at: Monotonic,
+}
+
+impl Probe {
+    fn answered(report: v1::PartyReport) -> Probe {
+        Probe {
+            report,
+            unreached_since: None,
+            at: Monotonic::now(),
+        }
+    }
 }
 
 /// The connections to one verifier.
@@ -250,8 +272,10 @@ impl PartyClients {
         let answers_probe = match party {
             Party::Sentinel => {
                 let answer = pins::meet(link, None, READ_DEADLINE).await;
-                let note =
-                    |it: pins::PartyInfo| self.reports().insert(Party::Sentinel, Ok(it.report));
+                let note = |it: pins::PartyInfo| {
+                    self.reports()
+                        .insert(Party::Sentinel, Probe::answered(it.report))
+                };
                 answer.map(note).is_ok()
             }
             Party::Verifier(id) => {
@@ -269,15 +293,21 @@ impl PartyClients {
             || answered
                 .get(party)
                 .is_some_and(|at| at.elapsed() < READ_DEADLINE);
-        let mut reports = self.reports();
-        if !is_reached && reports.get(party).is_none_or(Result::is_ok) {
-            reports.insert(party.clone(), Err(Monotonic::now()));
+        if !is_reached {
+            let mut reports = self.reports();
+            let probe = reports
+                .entry(party.clone())
+                .or_insert_with(|| Probe::answered(v1::PartyReport::default()));
+            probe.at = Monotonic::now();
+            probe.unreached_since.get_or_insert(probe.at);
         }
         is_reached
     }
 
-    fn reports(&self) -> MutexGuard<'_, BTreeMap<Party, Result<v1::PartyReport, Monotonic>>> {
-        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+    fn reports(&self) -> MutexGuard<'_, BTreeMap<Party, Probe>> {
+        let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        reports.retain(|_, it| it.at.elapsed() < PROBE_AGE_MAX);
+        reports
     }
 
     /// What the leader's probes have shown. A verifier is asked now if it was never asked or was not ready, so that an
@@ -286,7 +316,7 @@ impl PartyClients {
         let is_due = |id: &VerifierId| {
             let reports = self.reports();
             let known = reports.get(&Party::Verifier(id.clone()));
-            known.is_none_or(|it| it.as_ref().is_ok_and(|it| !it.unready.is_empty()))
+            known.is_none_or(|it| it.unreached_since.is_none() && !it.report.unready.is_empty())
         };
         let due = Vec::from_iter(self.voters().filter(is_due));
         if !due.is_empty() {
@@ -296,11 +326,12 @@ impl PartyClients {
         }
         let sentinel = self.sentinel_probe.as_ref().map(|it| it.peer().short());
         let reports = self.reports();
-        let listed = reports.iter().map(|(party, report)| {
-            let mut report = report.clone().unwrap_or_else(|since| v1::PartyReport {
-                unreached_ms: u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX),
-                ..v1::PartyReport::default()
-            });
+        let listed = reports.iter().map(|(party, probe)| {
+            let mut report = probe.report.clone();
+            let unreached = probe
+                .unreached_since
+                .map_or(Duration::ZERO, |it| it.elapsed());
+            report.unreached_ms = u64::try_from(unreached.as_millis()).unwrap_or(u64::MAX);
             report.party = match party {
                 Party::Sentinel => sentinel.clone().unwrap_or_default(),
                 Party::Verifier(id) => format!("{}/{id}", Role::Verifier),
@@ -321,7 +352,7 @@ impl PartyClients {
             ..v1::PartyReport::default()
         };
         self.reports()
-            .insert(Party::Verifier(verifier.clone()), Ok(report));
+            .insert(Party::Verifier(verifier.clone()), Probe::answered(report));
         let needed = Duration::from_millis(answer.evaluation_ms.min(EVALUATION_MS_MAX));
         let mut times = self
             .extra_times

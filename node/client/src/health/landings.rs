@@ -31,6 +31,10 @@ pub(super) fn problems(
                 it.actor_kind == kind
                     && it.revoked_at_optional.is_none()
                     && it.scopes.contains(repository)
+                    && it
+                        .admission_optional
+                        .iter()
+                        .all(|it| status.state_time() < it.expires_at)
             })
         };
         let gates = Vec::from_iter(serving(ActorKind::Gate));
@@ -67,7 +71,7 @@ fn missing(
 ) -> Option<Problem> {
     let names = Vec::from_iter(subjects.iter().map(|it| it.subject_id.as_str()));
     let Some(first) = names.first() else {
-        let text = format!("no {role} is enrolled{task}");
+        let text = format!("no {role} is enrolled{task}, or its admission has ended");
         return Some(Problem::unavailable(text, "See redlatch admit --help"));
     };
     names.iter().all(|it| is_down(parties, role, it)).then(|| {

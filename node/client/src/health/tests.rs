@@ -160,6 +160,15 @@ fn a_repository_needs_its_gate_and_a_runner_for_each_check() {
     let relay = "nothing lands in demo: the gate gate is silent";
     unavailable(relay, |it| it.silence("gate/gate"));
     unavailable("no gate is enrolled", |it| it.revoke("gate"));
+    unavailable("its admission has ended", |it| {
+        let gate = it
+            .rules
+            .subjects
+            .iter_mut()
+            .find(|it| it.subject_id == id("gate"));
+        gate.unwrap().admission_optional =
+            Some(redlatch_kit::journal::admission("gate", "gate", &[], 0));
+    });
     unavailable("cannot read it", |it| it.drift("unknown", RELAY_UNREACHED));
     let runner = "the runner runner for the check test is silent";
     unavailable(runner, |it| it.silence("runner/runner"));

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use redlatch_link::file;
 use redlatch_link::text::pasted_id;
 use redlatch_types::Digest;
-
 use redlatch_types::records::{
     AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier,
 };

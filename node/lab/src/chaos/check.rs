@@ -136,7 +136,7 @@ fn nothing_lost(record: &Record, journal: &Journal) -> Checked {
 }
 
 fn nothing_after_latch(_: &Record, journal: &Journal) -> Checked {
-    let finding = latches::check(&journal.facts, &journal.acts.by_position).err();
+    let finding = latches::check_acts(&journal.facts, &journal.acts.by_position).err();
     (journal.latches.len(), finding.into_iter().collect())
 }
 

@@ -2,7 +2,6 @@
 
 use maud::{Markup, html};
 use redlatch_client::in_force::InForce;
-
 use redlatch_journal::summary::{head, terms_of};
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AutonomyGrantV1, BlockPayload, ClientIdentityV1, GrantPayload,
