@@ -1,7 +1,7 @@
 //! The demo with `--mission`: a mission advances only on proof, and keeps its place whatever happens.
 //!
 //! ```text
-//!   m1: commit ─▶ branch ─▶ answer ─▶ commit ─▶ commit ─▶ RED ─▶ test ─▶ reset ─▶ answer ─▶ closed
+//!   m1: commit ─▶ branch ─▶ answer ─▶ commit ─▶ commit ─▶ RED ─▶ reset ─▶ test ─▶ answer ─▶ closed
 //!                    └─ the leader is killed                                                   │
 //!   m2: waits in the queue ──────────────────────────────────────────────────────────────────▶ opens
 //! ```
@@ -137,7 +137,7 @@ impl Story<'_> {
         held("the work is back at the step that the branch interrupted")
     }
 
-    /// Stops the mission before its test is proven. The proof is recorded, but the mission advances only after a reset.
+    /// Stops the mission before its test is proven. No proof counts until a person resets the stop.
     async fn stop_and_reset(&mut self, commit: &str) -> Result<(), Failure> {
         print_scene("RED: a safety officer stops the mission before its test is proven")?;
         self.act("agent", &["claim", "m1", "--commit", commit])
@@ -149,13 +149,14 @@ impl Story<'_> {
         let verify = [
             "verify", "m1", "--repo", repo, "--commit", commit, "--log", log,
         ];
-        self.act("runner", &verify).await?;
-        self.expect_events(&["m1 proven"]).await?;
-        self.expect_next("m1, step 4: advance, stopped by frozen")
+        let stopped = self.run("runner", &verify).await?;
+        let stopped = stopped.expect_exit_code(EXIT_REFUSED)?;
+        print_detail("verify", stopped.error())?;
+        self.expect_next("m1, step 4: verify, stopped by frozen")
             .await?;
-        held("the test is proven, but the mission does not advance; it keeps its slot")?;
+        held("no proof counts during the stop; the mission keeps its slot")?;
 
-        print_scene("a person resets the stop, and the mission goes on by itself")?;
+        print_scene("a person resets the stop, and the runner proves the test")?;
         let reset = [
             "propose",
             "reset",
@@ -167,9 +168,11 @@ impl Story<'_> {
         let approved: Approved = self.ask(&["approve", &intent, "--yes"]).await?;
         let reset_at = approved.position.0;
         print_leaf(reset_at, "RESET", "approved by a person, and in force")?;
-        let advanced_at = self.expect_events(&["m1 advanced"]).await?;
-        let expected = format!("no step before the reset at {reset_at}");
-        expect(advanced_at > reset_at, expected, advanced_at)?;
+        self.act("runner", &verify).await?;
+        let proven_at = self.expect_events(&["m1 proven"]).await?;
+        let expected = format!("no proof before the reset at {reset_at}");
+        expect(proven_at > reset_at, expected, proven_at)?;
+        self.expect_events(&["m1 advanced"]).await?;
         held("the mission advanced only after the reset")
     }
 
