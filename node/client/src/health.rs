@@ -165,15 +165,19 @@ fn stop(text: impl Into<String>) -> Problem {
 }
 
 fn of_nodes(status: &Status) -> Vec<Problem> {
-    // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
-    let done = OutcomeKind::Done.word();
-    let is_stopped = !status.stops.is_empty()
-        || status.answering().any(|it| it.held_reds.0 > 0)
-        || status.rollbacks.iter().any(|it| it.state != done);
+    let is_stopped = !status.stops.is_empty() || status.answering().any(|it| it.held_reds.0 > 0);
     let stopped = is_stopped.then(|| stop("the nodes have a stop"));
+    // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
+    let open = status
+        .rollbacks
+        .iter()
+        .filter(|it| it.state != OutcomeKind::Done.word());
+    let rollbacks = open.map(|it| {
+stop(format!("the rollback of {} is not done: it needs its gate or effector, or redlatch gate reconcile", it.resource))
+});
     let text = "no majority of the nodes with a leader answers, so nothing lands";
     let outage = (!status.has_majority()).then(|| Problem::unavailable(text, EXAMINE));
-    stopped.into_iter().chain(outage).collect()
+    stopped.into_iter().chain(rollbacks).chain(outage).collect()
 }
 
 /// A RED counts from its signature on, also if it has reached no node.

@@ -55,7 +55,7 @@ impl Case {
     }
 
     /// Whether anyone can push to this ref of a landing's repository.
-    pub(crate) fn is_free(&self, reference: &str) -> bool {
+    pub fn is_free(&self, reference: &str) -> bool {
         self.protection
             .as_ref()
             .is_some_and(|it| !it.covers(reference))

@@ -2,15 +2,21 @@
 
 use redlatch_journal::webauthn::AssertionRefused;
 use redlatch_proto::v1;
-use redlatch_types::HumanKeyId;
 use redlatch_types::records::Text;
+use redlatch_types::{HumanKeyId, Refusal};
 
 use crate::failure::Failure;
 use crate::intent::watch::failure_of_code;
 
+/// The hint for a yes that a stop has refused.
+pub(crate) const STOPPED_PERSON: &str = "a person whom a stop names can only decline and stop: see redlatch red show, and ask another person";
+
 /// The failure for an answer that the leader refused. `key` has signed the answer.
 pub(crate) fn failure(response: &v1::SupportResponse, key: &HumanKeyId) -> Failure {
     let mut failure = failure_of_code(&response.refusal);
+    if let Ok(Refusal::Frozen | Refusal::RedLatched) = response.refusal.parse() {
+        return failure.hint(STOPPED_PERSON);
+    }
     let Some((code, _)) = response.reason.split_once(": ") else {
         return failure;
     };
@@ -34,7 +40,7 @@ pub(crate) fn failure(response: &v1::SupportResponse, key: &HumanKeyId) -> Failu
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::{Digest, Refusal};
+    use redlatch_types::Digest;
 
     use super::*;
 
@@ -69,6 +75,12 @@ mod tests {
         ] {
             assert!(text.contains(part), "{text}");
         }
+    }
+
+    #[test]
+    fn a_stopped_person_learns_what_remains() {
+        let text = shown(Refusal::Frozen, "frozen: The scope is frozen");
+        assert!(text.contains("ask another person"), "{text}");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use redlatch_types::Digest;
 use redlatch_types::records::{CheckV1, Mode, Text};
 
 use super::*;
-use crate::answer::OutboxEntry;
+use crate::answer::{OutboxEntry, PendingRollback};
 
 /// The facts about an organism.
 struct Facts {
@@ -133,6 +133,22 @@ fn an_open_red_is_a_stop_before_any_node_knows_it() {
     });
     expect(State::Stopped, "blocks everything", |it| {
         it.hold(&["everything"], "beating");
+    });
+}
+
+#[test]
+fn an_open_rollback_is_a_stop_that_names_its_resource() {
+    let rollback = |state: &str| PendingRollback {
+        latch: 1.into(),
+        intent: String::new(),
+        resource: "demo:main".to_owned(),
+        state: state.to_owned(),
+    };
+    expect(State::Stopped, "rollback of demo:main", |it| {
+        it.status.rollbacks.push(rollback("ordered"));
+    });
+    expect(State::Green, "", |it| {
+        it.status.rollbacks.push(rollback("done"));
     });
 }
 

@@ -15,6 +15,7 @@ use redlatch_types::records::{
 use redlatch_types::{MissionNumber, Refusal, SubjectId};
 
 use super::facts::{fetch_live, fetch_live_state};
+use crate::approve::reason::STOPPED_PERSON;
 use crate::client::Client;
 use crate::failure::{Failure, refused};
 
@@ -389,6 +390,7 @@ pub(super) fn of_record(command: &RawCommand, refusal: Refusal) -> Option<String
                         "{id} has this confirmation already: redlatch mission next {id} says who must act"
                     ))
                 }
+                Refusal::Frozen | Refusal::RedLatched => Some(STOPPED_PERSON.to_owned()),
                 Refusal::SelfAuthorization => Some(format!(
                     "the person behind an agent or worker cannot judge its work: redlatch mission next {id} says who can"
                 )),
@@ -461,6 +463,17 @@ mod tests {
         assert!(failed.contains("an effect of m7"), "{failed}");
         let superseded = hint(MissionDisposition::Superseded);
         assert!(superseded.contains("supersedes = \"m7\""), "{superseded}");
+    }
+
+    #[test]
+    fn a_stopped_judge_is_sent_to_another_person() {
+        let (number, yes) = (MissionNumber(7), MissionDecision::Approve);
+        let answer = MissionAnswerV1::unsigned(number, 1, Digest::ZERO, yes, Text::default());
+        let hint = of_record(
+            &RawCommand::AnswerMission(Box::new(answer)),
+            Refusal::Frozen,
+        );
+        assert_eq!(hint.as_deref(), Some(STOPPED_PERSON));
     }
 
     #[test]

@@ -194,7 +194,7 @@ mod tests {
             ..running()
         })
         .await;
-        assert!(page.contains("Older ones may wait too."), "{page}");
+        assert!(page.contains("Older ones may wait too"), "{page}");
     }
 
     #[tokio::test]
