@@ -306,11 +306,12 @@ fn every_tool_names_the_runner_that_has_never_run(organism: &Organism, clone: &C
     organism.propose_and_approve(&["check", "lint", "--command", "ls", "--runner", "second"]);
     let status = Mcp::start(clone).until("status", &json!({}), SILENT);
     assert_eq!(status["state"], "unavailable", "{status:#}");
-    let doctor = format!(
-        "doctor --folder {}",
-        organism.path("organism/clients/agent")
-    );
-    for words in ["status", "manifest", &doctor] {
+    // A call of `doctor` with the runner's own key is no sign that the runner runs.
+    let [of_agent, of_runner] = ["agent", "second"].map(|it| {
+        let folder = organism.path(&format!("organism/clients/{it}"));
+        format!("doctor --folder {folder}")
+    });
+    for words in ["status", "manifest", &of_agent, &of_runner] {
         eventually(words, STEP_TIMEOUT, || {
             clone.run(words).out.contains(SILENT).then_some(())
         });
