@@ -117,6 +117,13 @@ impl Reading {
                 self.push_text("question", text.to_owned());
             }
         }
+        if runs::has_earlier_findings(&mission.state) {
+            let text = format!(
+                "not shown here: see redlatch mission show {}",
+                mission.number.id()
+            );
+            self.push_text("earlier findings", text);
+        }
         for event in mission.findings() {
             let author = match &event.basis {
                 MissionBasis::Command(origin) => origin.subject_id.as_str(),

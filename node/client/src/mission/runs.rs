@@ -1,6 +1,6 @@
 //! Runs, panels and their terms, in words for people.
 
-use redlatch_journal::mission::{Mission, PanelStage, PositionId};
+use redlatch_journal::mission::{Mission, PanelStage, PositionId, Progress};
 use redlatch_types::records::{
     BranchKind, DebriefV1, GateFindingsV1, GateReceiptV1, MissionActV1, MissionChange,
     MissionEventV1, OpenBranchV1, ReviewV1, RunActV1, RunChange, RunPhase, Stall, StepTermsV1,
@@ -103,18 +103,29 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
     }
 }
 
+/// The progress at the current or the stalled position.
+fn progress(state: &Mission) -> Option<&Progress> {
+    let position = state.path.iter().nth_back(stall(state).is_some().into())?;
+    let step = state.current_step().map(|it| PositionId::Step(it as u64));
+    state
+        .work
+        .progress
+        .get(&position.branch.map(PositionId::Branch).or(step)?)
+}
+
+/// Whether [`finding_heads`] leaves out earlier findings.
+pub(super) fn has_earlier_findings(state: &Mission) -> bool {
+    progress(state).is_some_and(|it| it.findings.len() > FINDINGS_MAX)
+}
+
 /// Numbers of the events with the panel's decision and the last findings about the current or the stalled position.
 pub(super) fn finding_heads(state: &Mission, events: &[MissionEventV1]) -> Vec<u64> {
-    let stall = stall(state);
-    let position = state.path.iter().nth_back(stall.is_some().into());
-    let step = state.current_step().map(|it| PositionId::Step(it as u64));
-    let id = position.and_then(|it| it.branch.map(PositionId::Branch).or(step));
     let mut heads = Vec::new();
-    if let Some(progress) = id.and_then(|it| state.work.progress.get(&it)) {
+    if let Some(progress) = progress(state) {
         heads.extend(progress.plan);
         heads.extend(progress.findings.iter().rev().take(FINDINGS_MAX).rev());
     }
-    if stall == Some(Stall::FailedStep) {
+    if stall(state) == Some(Stall::FailedStep) {
         let failed = events
             .iter()
             .rfind(|it| matches!(it.change, MissionChange::Failed(_)));

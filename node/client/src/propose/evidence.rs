@@ -239,6 +239,10 @@ _ => "redlatch help propose evidence lists the options",
 /// The consequences of a rule that its proposer may not expect.
 fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
     let mut texts = Vec::from_iter(lack_of_runners(in_force, rule));
+    let runners = enrolled(in_force, ActorKind::Runner).len();
+    if rule.runners.len() == RUN_PARTIES_MAX && runners > RUN_PARTIES_MAX {
+        texts.push(format!("the rule lists only {RUN_PARTIES_MAX} of {runners} runners, which is the limit: choose them with --runner"));
+    }
     for &role in CaseRole::ALL {
         let (old, spec) = (
             in_force.evidence_rule().map(|it| it.spec(role)),
@@ -323,6 +327,14 @@ mod tests {
             }
         );
         assert_eq!(warnings(&rules, &third), [""; 0]);
+    }
+
+    #[test]
+    fn says_that_it_has_left_out_runners() {
+        let rules = with_runners(&["a", "b", "c", "d", "e", "f", "g", "h", "i"], None);
+        let rule = changed(&rules, |_| {}).expect("valid");
+        let warnings = warnings(&rules, &rule).join("\n");
+        assert!(warnings.contains("only 8 of 9 runners"), "{warnings}");
     }
 
     #[test]

@@ -175,13 +175,22 @@ impl Requests {
                 is_over: false,
             },
         );
+        self.forget_oldest();
+    }
+
+    /// Keeps the number of requests within its limit. One that is over goes first.
+    fn forget_oldest(&mut self) {
         let oldest = self
             .followed
             .iter()
             .min_by_key(|(_, it)| (!it.is_over, it.since))
             .map(|(number, _)| *number);
-        if let Some(oldest) = oldest.filter(|_| self.followed.len() > FOLLOWED_MAX) {
-            self.followed.remove(&oldest);
+        if let Some(oldest) = oldest.filter(|_| self.followed.len() > FOLLOWED_MAX)
+            && self.followed.remove(&oldest).is_some_and(|it| !it.is_over)
+        {
+            note(&format!(
+                "redlatch: pull request {oldest} gets no more updates, because {FOLLOWED_MAX} newer ones are open"
+            ));
         }
     }
 

@@ -99,7 +99,7 @@ fn a_founder_reads_the_findings_and_only_the_cause_that_the_answer_signs() {
         .progress
         .entry(PositionId::Step(0))
         .or_default()
-        .findings = vec![9];
+        .findings = vec![5, 6, 7, 8, 9];
     facts.events = vec![ended(9)];
     let mut question = |cause| {
         let branch = OpenBranchV1 {
@@ -118,6 +118,7 @@ fn a_founder_reads_the_findings_and_only_the_cause_that_the_answer_signs() {
     for part in [
         "the last attempt has failed",
         "base_moved",
+        "earlier findings: not shown here",
         "if yes: ",
         AFTER_NO,
         "--outcome failed",
