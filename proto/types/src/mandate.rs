@@ -141,8 +141,8 @@ impl Mandate {
     /// Whether the mandate rolls back the effect of this intent, by the plan that the intent binds.
     ///
     /// A RED about one intent also freezes its proposer, but it rolls back only that intent. The
-    /// proposer's other effects stay, because nobody asked to undo them. A RED on a repository stops the
-    /// promotions of its releases, but undoes only effects in that repository.
+    /// proposer's other effects are not rolled back. A RED on a repository stops the promotions of its
+    /// releases, but rolls back only effects in that repository.
     pub fn rolls_back(&self, intent: &SovereignActionIntentV1) -> bool {
         let is_intent = |scope: &RedScope| matches!(scope, RedScope::Intent(_));
         let names_intent = self.scopes.iter().any(is_intent);

@@ -9,7 +9,8 @@ use crate::failure::Failure;
 use crate::intent::watch::failure_of_code;
 
 /// The hint for a yes that a stop has refused.
-pub(crate) const STOPPED_PERSON: &str = "a person whom a stop names can only decline and stop: see redlatch red show, and ask another person";
+pub(crate) const STOPPED_PERSON: &str =
+    "if a RED names you, you cannot approve: see redlatch red show, and ask another person";
 
 /// The failure for an answer that the leader refused. `key` has signed the answer.
 pub(crate) fn failure(response: &v1::SupportResponse, key: &HumanKeyId) -> Failure {
