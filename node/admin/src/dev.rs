@@ -6,6 +6,7 @@
 
 mod brain;
 mod child;
+mod copy;
 mod crew;
 mod project;
 

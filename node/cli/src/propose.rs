@@ -487,6 +487,23 @@ struct NamedCheck {
     /// scripts in the command, and the usual settings of make, pytest, npm and cargo.
     #[arg(long = "path", value_name = "PATTERN")]
     paths: Vec<String>,
+    /// The command that installs the dependencies, such as "npm ci". It runs before the check, with the network.
+    #[arg(long, value_name = "COMMAND")]
+    setup: Option<String>,
+    /// A file that the setup reads; may be repeated. Runners cache the setup's result by these files. Default: the usual
+    /// files of the setup's programs.
+    #[arg(long = "dependency-path", value_name = "PATTERN", requires = "setup")]
+    dependency_paths: Vec<String>,
+    /// A file or folder of the tests; may be repeated. Persons decide a landing that weakens them. Default: the usual
+    /// names of tests.
+    #[arg(long = "test-path", value_name = "PATTERN")]
+    test_paths: Vec<String>,
+    /// Let a landing change or remove old tests without persons, if it still passes them.
+    #[arg(long)]
+    old_tests_may_change: bool,
+    /// Give the check the content of Git LFS files in place of their pointers.
+    #[arg(long)]
+    lfs: bool,
 }
 
 impl From<Adopt> for propose::Adoption {
@@ -510,6 +527,11 @@ impl From<NamedCheck> for Check {
             time_limit: it.time_limit,
             runners: it.runners,
             paths: it.paths,
+            setup: it.setup.unwrap_or_default(),
+            dependency_paths: it.dependency_paths,
+            test_paths: it.test_paths,
+            old_tests_may_change: it.old_tests_may_change,
+            lfs: it.lfs,
         }
     }
 }

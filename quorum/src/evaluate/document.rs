@@ -393,6 +393,20 @@ fn check(it: &CheckV1) -> Value {
             time_limit_seconds: text,
             runners: list(text),
             defining_paths: list(text),
+            terms: check_terms,
+        }
+    )
+}
+
+fn check_terms(it: &CheckTermsV1) -> Value {
+    fields!(
+        it,
+        CheckTermsV1 {
+            setup_optional: optional(text),
+            dependency_paths: list(text),
+            test_paths: list(text),
+            old_tests_may_change: |it: &bool| json!(it),
+            needs_lfs: |it: &bool| json!(it),
         }
     )
 }

@@ -74,6 +74,7 @@ pub(super) fn check() -> CheckV1 {
         time_limit_seconds: 60,
         runners: vec![RUNNER.parse().expect("a name")],
         defining_paths: vec![Text::lossy("Makefile")],
+        terms: redlatch_types::records::CheckTermsV1::default(),
     }
 }
 

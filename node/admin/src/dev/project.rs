@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use clap::Args;
 use clap::builder::RangedU64ValueParser;
@@ -16,6 +16,7 @@ use redlatch_terminal::output;
 use redlatch_types::limits::RUN_PARTIES_MAX;
 
 use super::FORGE_FILE;
+use super::copy::copy;
 use crate::found::init::runner::Sandbox;
 use crate::found::init::verifiers::GitHost;
 use crate::found::init::{self, Shape};
@@ -85,6 +86,7 @@ impl Project {
             } else {
                 self.paths.clone()
             },
+            ..Check::default()
         };
         let mut shape = shape.clone();
         shape.more_runners = self.runner_names().skip(1).collect();
@@ -329,48 +331,6 @@ pub(super) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> boo
         .collect();
     let is_outermost = |it: &&PathBuf| !it.ancestors().skip(1).any(|above| folders.contains(above));
     folders.iter().filter(is_outermost).cloned().collect()
-}
-
-/// Copies the branches and tags of a repository, and installs the gate in the copy.
-fn copy(repo: &str, gated: &Path, organism: &Path) -> Result<(), Failure> {
-    let (git, gated) = (Git::in_folder(Path::new(".")), gated.display().to_string());
-    git.for_remote().run(&[
-        "clone",
-        "-q",
-        "--bare",
-        "--no-local",
-        "--template=",
-        "--end-of-options",
-        repo,
-        &gated,
-    ])?;
-    if Git::of_directory(Path::new(&gated)).line(&["rev-parse", "--is-shallow-repository"])?
-        == "true"
-    {
-        return Err(
-            usage(format!("{repo} is a shallow clone")).hint("run git fetch --unshallow in it")
-        );
-    }
-    // The hooks keep this path. With `..` in it, they would need the current folder for ever.
-    let organism = organism
-        .canonicalize()
-        .map_err(FileError::io("find", organism))?;
-    let mut install = Command::new(binary("redlatch")?);
-    install
-        .env_remove("REDLATCH_CONFIG")
-        .arg("--dir")
-        .arg(organism)
-        .args(["gate", "install", "--repo", &gated]);
-    let failed =
-        |what: String| Failure::new(ExitCode::Error, format!("cannot install the gate: {what}"));
-    let output = install
-        .output()
-        .map_err(|error| failed(error.to_string()))?;
-    output
-        .status
-        .success()
-        .then_some(())
-        .ok_or_else(|| failed(String::from_utf8_lossy(&output.stderr).into_owned()))
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ impl Facts {
             time_limit_seconds: 1,
             runners: vec![id("runner")],
             defining_paths: Vec::new(),
+            terms: redlatch_types::records::CheckTermsV1::default(),
         });
         let node = |role: &str| Node {
             name: role.to_owned(),

@@ -415,6 +415,7 @@ pub(super) mod tests {
             time_limit_seconds: 60,
             runners: vec![id("runner")],
             defining_paths: Vec::new(),
+            terms: redlatch_types::records::CheckTermsV1::default(),
         }];
         let services = [
             ("zed", WORKER, ""),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use redlatch_types::Digest;
 use redlatch_types::limits::CHECKS_PER_REPOSITORY_MAX;
 use redlatch_types::pattern::Pattern;
-use redlatch_types::records::{ActorKind, CheckV1, ConstitutionV1, Text};
+use redlatch_types::records::{ActorKind, CheckTermsV1, CheckV1, ConstitutionV1, Text};
 use serde::{Deserialize, Serialize};
 
 use crate::attest::check_passable;
@@ -37,11 +37,27 @@ pub struct Check {
     /// Patterns of the files and folders that define the check.
     #[serde(default)]
     pub paths: Vec<String>,
+    /// The command that installs the dependencies, with the network. Empty: none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub setup: String,
+    /// Patterns of the files that the setup reads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dependency_paths: Vec<String>,
+    /// Patterns of the files and folders of the tests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub test_paths: Vec<String>,
+    /// Whether a landing may change or remove old tests without persons, if it still passes them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub old_tests_may_change: bool,
+    /// Whether the checkout has the content of Git LFS files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lfs: bool,
 }
 
 impl Check {
     pub(super) fn of(check: &CheckV1) -> Check {
         let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
+        let terms = &check.terms;
         Check {
             repository: check.repository.to_string(),
             name: check.name.to_string(),
@@ -50,6 +66,15 @@ impl Check {
             time_limit: check.time_limit_seconds,
             runners: check.runners.iter().map(ToString::to_string).collect(),
             paths: texts(&check.defining_paths),
+            setup: terms
+                .setup_optional
+                .as_ref()
+                .map(Text::to_string)
+                .unwrap_or_default(),
+            dependency_paths: texts(&terms.dependency_paths),
+            test_paths: texts(&terms.test_paths),
+            old_tests_may_change: terms.old_tests_may_change,
+            lfs: terms.needs_lfs,
         }
     }
 
@@ -66,10 +91,12 @@ impl Check {
         } else {
             &self.refs[..]
         };
-        let paths = self
-            .paths
-            .iter()
-            .map(|it| it.trim_start_matches("./").trim_end_matches('/'));
+        let paths = |list: &[String]| {
+            let plain = list
+                .iter()
+                .map(|it| it.trim_start_matches("./").trim_end_matches('/'));
+            plain.map(text).collect::<Result<Vec<_>, _>>()
+        };
         let runners = self
             .runners
             .iter()
@@ -84,7 +111,16 @@ impl Check {
             command: text(&self.command)?,
             time_limit_seconds: self.time_limit,
             runners: runners.collect::<Result<_, _>>()?,
-            defining_paths: paths.map(text).collect::<Result<_, _>>()?,
+            defining_paths: paths(&self.paths)?,
+            terms: CheckTermsV1 {
+                setup_optional: (!self.setup.is_empty())
+                    .then(|| text(&self.setup))
+                    .transpose()?,
+                dependency_paths: paths(&self.dependency_paths)?,
+                test_paths: paths(&self.test_paths)?,
+                old_tests_may_change: self.old_tests_may_change,
+                needs_lfs: self.lfs,
+            },
         };
         check.validate().map_err(|fault| about(&fault))?;
         check_passable(&self.command)
@@ -101,6 +137,11 @@ impl Check {
             .text("time_limit", self.time_limit)
             .texts("runners", &self.runners)
             .texts("paths", &self.paths)
+            .unless("setup", &self.setup, "")
+            .texts("dependency_paths", &self.dependency_paths)
+            .texts("test_paths", &self.test_paths)
+            .unless("old_tests_may_change", self.old_tests_may_change, "false")
+            .unless("lfs", self.lfs, "false")
     }
 }
 

@@ -87,7 +87,7 @@ impl Hosts {
             refs: vec![checked_branch],
             time_limit: 60,
             runners: vec![RUNNER.to_owned()],
-            paths: Vec::new(),
+            ..Check::default()
         };
         let shape = Shape::on_hosts(nodes, agents, network::address).with_reviewer(REVIEWER);
         init::make(

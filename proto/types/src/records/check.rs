@@ -43,6 +43,38 @@ pub struct CheckV1 {
     /// Patterns of the files and folders that define what the command checks. Persons decide a landing that changes one.
     #[n(6)]
     pub defining_paths: Vec<Text>,
+    /// Its setup and its tests. Not encoded if empty, as in every check below feature level 10.
+    #[n(7)]
+    #[cbor(skip_if = "CheckTermsV1::is_empty")]
+    pub terms: CheckTermsV1,
+}
+
+/// What a check needs besides the files of the commit, and which of these files are its tests.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct CheckTermsV1 {
+    /// The command that installs the dependencies. It runs before the check, and it may have the network.
+    #[n(0)]
+    pub setup_optional: Option<Text>,
+    /// Patterns of the files that the setup reads. Runners cache its result by their digests.
+    #[n(1)]
+    pub dependency_paths: Vec<Text>,
+    /// Patterns of the files and folders of the tests. Persons decide a landing that weakens them.
+    #[n(2)]
+    pub test_paths: Vec<Text>,
+    /// Whether a landing may change or remove old tests without persons, if it still passes them.
+    #[n(3)]
+    pub old_tests_may_change: bool,
+    /// Whether the checkout has the content of Git LFS files in place of their pointers.
+    #[n(4)]
+    pub needs_lfs: bool,
+}
+
+impl CheckTermsV1 {
+    /// Whether there are no terms.
+    pub fn is_empty(&self) -> bool {
+        *self == CheckTermsV1::default()
+    }
 }
 
 /// Why a check cannot be in a constitution.
@@ -54,13 +86,16 @@ pub enum BadCheck {
     /// `command`.
     #[error("its command is empty")]
     Command,
+    /// `setup_optional`.
+    #[error("its setup is empty")]
+    Setup,
     /// `time_limit_seconds`.
     #[error("its time limit must be 1 to {CHECK_SECONDS_MAX} seconds")]
     TimeLimit,
     /// `runners`.
     #[error("it needs 1 to {CHECK_LISTED_MAX} runners")]
     Runners,
-    /// `defining_paths`.
+    /// `defining_paths`, or a list of paths in `terms`.
     #[error(
         "it can have {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts"
     )]
@@ -95,16 +130,26 @@ impl CheckV1 {
         let is_bounded = |len: usize| (1..=CHECK_LISTED_MAX).contains(&len);
         let is_branch = |it: &Text| it.as_str().starts_with("refs/heads/");
         let is_pattern = |it: &Text| Pattern::new(it.as_str()).is_ok();
+        let are_paths = |it: &Vec<Text>| it.len() <= CHECK_LISTED_MAX && it.iter().all(is_pattern);
+        let is_blank = |it: &Text| it.as_str().trim().is_empty();
+        let terms = &self.terms;
         if !is_bounded(self.ref_prefixes.len()) || !self.ref_prefixes.iter().all(is_branch) {
             Err(BadCheck::Refs)
-        } else if self.command.as_str().trim().is_empty() {
+        } else if is_blank(&self.command) {
             Err(BadCheck::Command)
+        } else if terms.setup_optional.as_ref().is_some_and(is_blank) {
+            Err(BadCheck::Setup)
         } else if !(1..=CHECK_SECONDS_MAX).contains(&self.time_limit_seconds) {
             Err(BadCheck::TimeLimit)
         } else if !is_bounded(self.runners.len()) {
             Err(BadCheck::Runners)
-        } else if self.defining_paths.len() > CHECK_LISTED_MAX
-            || !self.defining_paths.iter().all(is_pattern)
+        } else if ![
+            &self.defining_paths,
+            &terms.dependency_paths,
+            &terms.test_paths,
+        ]
+        .into_iter()
+        .all(are_paths)
         {
             Err(BadCheck::Paths)
         } else {
@@ -255,6 +300,7 @@ mod tests {
             time_limit_seconds: 60,
             runners: vec!["runner".parse().expect("a name")],
             defining_paths: paths.iter().map(|it| Text::lossy(it)).collect(),
+            terms: CheckTermsV1::default(),
         }
     }
 
@@ -296,6 +342,14 @@ mod tests {
             Some(BadCheck::TimeLimit)
         );
         assert_eq!(fault(|it| it.runners.clear()), Some(BadCheck::Runners));
+        assert_eq!(
+            fault(|it| it.terms.setup_optional = Some(Text::lossy(""))),
+            Some(BadCheck::Setup)
+        );
+        assert_eq!(
+            fault(|it| it.terms.test_paths = vec![Text::lossy("/tests")]),
+            Some(BadCheck::Paths)
+        );
         assert_eq!(
             fault(|it| it.defining_paths = vec![Text::lossy("./a")]),
             Some(BadCheck::Paths)

@@ -289,7 +289,8 @@ structs! {
     AdmissionV1 { tls_key, expires_at, enrolment, address, peer_address }
     JoiningV1 { replaces_optional }
     RepositoryV1 { name, url }
-    CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths }
+    CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms }
+    CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs }
     BaseV1 { reference, head }
     CheckRequestV1 { land, base_optional, definition_digest, pull_request_optional }
     ProtectionV1 { repository, ref_prefixes, allows_submodules }

@@ -6,12 +6,12 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
-    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, RUN_LEVEL,
+    BRAIN_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
 };
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, ContractV1,
-    GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1, ProposalV1, RollbackPlan,
-    RootActV1, RosterV1, RunnerEvidence, SubjectPayload,
+    ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1,
+    ConstitutionV1, ContractV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1,
+    ProposalV1, RollbackPlan, RootActV1, RosterV1, RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -32,6 +32,9 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
         return Err(Refusal::FeatureLevel);
     }
     if level < BRAIN_LEVEL && is_of_brain_level(command) {
+        return Err(Refusal::FeatureLevel);
+    }
+    if level < SCOPE_LEVEL && is_of_scope_level(command) {
         return Err(Refusal::FeatureLevel);
     }
     match first_level(command) {
@@ -116,6 +119,21 @@ fn is_of_check_level(command: &Command) -> bool {
     matches!(command, Command::Mission(it) if matches!(it.payload.act, MissionActV1::GiveUp(_)))
         || matches!(command, Command::AuthorizePolicy(it)
             if it.receipts.iter().any(|it| it.record().check_optional.is_some()))
+}
+
+/// Whether a command of an earlier kind defines a check with terms.
+fn is_of_scope_level(command: &Command) -> bool {
+    let Command::FreezeIntent(freeze) = command else {
+        return false;
+    };
+    let payload = &freeze.payload.payload;
+    matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
+        || matches!(payload, ActionPayload::BlockChange(it)
+            if matches!(&**it, BlockPayload::Ratify(it) if it.checks.iter().any(has_check_terms)))
+}
+
+fn has_check_terms(check: &CheckV1) -> bool {
+    !check.terms.is_empty()
 }
 
 /// Whether a command of an earlier kind lists served paths, or names a brain as a subject or as its sender.
@@ -249,6 +267,11 @@ pub(super) fn genesis_is_readable(genesis: &GenesisV1) -> bool {
         return false;
     }
     if genesis.feature_level < CHECK_LEVEL && !genesis.constitution.checks.is_empty() {
+        return false;
+    }
+    if genesis.feature_level < SCOPE_LEVEL
+        && genesis.constitution.checks.iter().any(has_check_terms)
+    {
         return false;
     }
     let has_evidence =

@@ -1,6 +1,6 @@
 //! The terms of named checks and of blocks.
 
-use redlatch_types::records::{BlockReceiptV1, BlockV1, CheckV1};
+use redlatch_types::records::{BlockReceiptV1, BlockV1, CheckTermsV1, CheckV1};
 
 use super::terms::{Term, list, term};
 
@@ -13,15 +13,44 @@ pub(super) fn check(it: &CheckV1) -> Vec<Term> {
         time_limit_seconds,
         runners,
         defining_paths,
+        terms,
     } = it;
-    vec![
+    let mut shown = vec![
         term("check", format!("{name} in {repository}")),
         term("  for refs", list(ref_prefixes)),
         term("  command", command),
         term("  seconds", time_limit_seconds),
         term("  runners", list(runners)),
         term("  defined by", list(defining_paths)),
-    ]
+    ];
+    shown.extend(check_terms(terms));
+    shown
+}
+
+fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
+    let CheckTermsV1 {
+        setup_optional,
+        dependency_paths,
+        test_paths,
+        old_tests_may_change,
+        needs_lfs,
+    } = it;
+    let listed = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
+    let terms = [
+        setup_optional
+            .as_ref()
+            .map(|it| term("  setup, with the network", it)),
+        listed("  setup cached by", dependency_paths),
+        listed("  tests", test_paths),
+        old_tests_may_change.then(|| {
+            term(
+                "  old tests",
+                "may change without persons, if the commit passes them",
+            )
+        }),
+        needs_lfs.then(|| term("  Git LFS files", "have their content")),
+    ];
+    terms.into_iter().flatten().collect()
 }
 
 pub(super) fn block(it: &BlockV1) -> Vec<Term> {

@@ -17,6 +17,7 @@ pub fn unit_check() -> CheckV1 {
         time_limit_seconds: 60,
         runners: vec![id("runner")],
         defining_paths: vec![Text::lossy("Makefile")],
+        terms: redlatch_types::records::CheckTermsV1::default(),
     }
 }
 

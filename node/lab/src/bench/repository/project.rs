@@ -274,6 +274,7 @@ fn empty_check() -> Result<CheckV1, Failure> {
         time_limit_seconds: 600,
         runners: vec!["runner".parse().map_err(failed)?],
         defining_paths: Vec::new(),
+        terms: redlatch_types::records::CheckTermsV1::default(),
     })
 }
 
