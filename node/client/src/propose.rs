@@ -19,6 +19,7 @@ pub mod grants;
 mod mode;
 mod refs;
 mod served_paths;
+mod test_paths;
 
 pub mod parse;
 pub mod subject;
@@ -63,6 +64,7 @@ pub use check::{CHECK_SECONDS, Check, usual_paths};
 pub use evidence::{Evidence, Spec};
 pub use refs::{Adoption, Protection};
 pub use served_paths::ServedPaths;
+pub use test_paths::usual_test_paths;
 
 /// Lifetime and event id of a proposal.
 #[derive(Clone, Copy, Debug)]
