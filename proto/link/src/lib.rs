@@ -11,7 +11,7 @@
 //! - [`attestation`] reads what build systems sign, for agents and verifiers.
 //! - [`fetch_checks`] says how git checks a fetch.
 //! - `model` asks a language model, for verifiers and reviewers. It needs the feature `outside-http`.
-//! - [`prefix`] checks the resource prefixes that people type.
+//! - [`prefix`] checks the resource prefixes that people type, and [`spelling`] their patterns and refs.
 //!
 //! It re-exports the modules of `redlatch-base`. The default feature `service` also re-exports the modules of
 //! `redlatch-service`, because they were released under these paths.
@@ -30,6 +30,7 @@ pub mod json;
 pub mod model;
 pub mod nodes;
 pub mod prefix;
+pub mod spelling;
 
 #[cfg(not(madsim))]
 pub use redlatch_base::private_memory;

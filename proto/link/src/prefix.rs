@@ -8,21 +8,10 @@ use std::collections::BTreeSet;
 use redlatch_base::config::nearest;
 use redlatch_types::records::{CALLS, ORGANISM_REALM, RELEASES};
 
-const BRANCHES: &str = "refs/heads/";
+use crate::spelling::{BRANCHES, Fault, NO_ADVICE, Remedy, explain, prefix_fault, ref_fault};
+
 /// The refs that a prefix may be about. Benchmarks use the last.
 const REF_FOLDERS: [&str; 3] = [BRANCHES, "refs/tags/", "refs/bench/"];
-/// What people write in place of [`BRANCHES`]. A longer text comes before its own beginning.
-const WRONG_BEGINNINGS: [&str; 9] = [
-    "refs/remotes/origin/",
-    "refs/heads/",
-    "refs/head/",
-    "ref/heads/",
-    "refs/branches/",
-    "refs/",
-    "heads/",
-    "origin/",
-    "./",
-];
 /// The paths of the realm [`ORGANISM_REALM`].
 const ORGANISM_PARTS: [&str; 9] = [
     "constitution",
@@ -70,75 +59,72 @@ impl<'a> Realms<'a> {
     /// Says why `rule` matches nothing, and what to write. `None` if it can match, or is not `realm:prefix`.
     pub fn flaw(&self, rule: &str) -> Option<String> {
         let (realm, prefix) = rule.split_once(':')?;
-        let (reason, spelling) = match self.all.as_ref().filter(|it| !it.contains(&realm)) {
-            Some(all) => (
-                "no other rule or subject names this realm",
-                nearest(realm, all).map(|realm| format!("{realm}:{prefix}")),
-            ),
-            None => {
-                let (reason, prefix) = self.prefix_flaw(realm, prefix)?;
-                (reason, prefix.map(|prefix| format!("{realm}:{prefix}")))
-            }
-        };
-        let advice = spelling.map_or("correct or remove it".to_owned(), |it| {
-            format!("write {it:?}")
-        });
-        Some(format!(
-            "{rule:?} matches nothing, because {reason}: {advice}"
-        ))
-    }
-
-    /// The reason why a prefix matches nothing, and the prefix that was probably meant.
-    fn prefix_flaw(&self, realm: &str, prefix: &str) -> Option<(&'static str, Option<String>)> {
-        let literal = prefix
-            .split(['*', '?', '[', '{'])
-            .next()
-            .unwrap_or_default();
         // The realm `*` includes effectors. In a named repository, `releases/` probably means branches.
         let is_of_effector =
             prefix.starts_with(CALLS) || realm == "*" && prefix.starts_with(RELEASES);
-        let is_git =
-            !is_of_effector && (self.repositories.contains(realm) || prefix.starts_with("refs/"));
-        let found = match realm {
-            ORGANISM_REALM => part_flaw(literal),
-            _ if is_git => ref_flaw(literal),
-            _ => None,
+        let is_git = |realm: &str| {
+            !is_of_effector && (self.repositories.contains(realm) || prefix.starts_with("refs/"))
         };
-        found.or_else(|| {
-            let spelling = match literal {
-                "" => is_git.then_some(BRANCHES),
-                literal => Some(literal),
-            };
-            let reason = "a prefix has no wildcards";
-            (literal != prefix).then(|| (reason, spelling.map(str::to_owned)))
+        explain(rule, |text| {
+            let (realm, own) = text.split_once(':')?;
+            if let Some(all) = self.all.as_ref().filter(|it| !it.contains(&realm)) {
+                let spelling = nearest(realm, all).map(|realm| format!("{realm}:{own}"));
+                return Some((
+                    "no other rule or subject names this realm",
+                    remedy(spelling),
+                ));
+            }
+            let (reason, remedy) = match realm {
+                _ if prefix.is_empty() => None,
+                ORGANISM_REALM => path_fault(own).or_else(|| part_fault(own)),
+                _ if is_git(realm) => full_ref_fault(own),
+                _ => path_fault(own),
+            }?;
+            Some(match remedy {
+                Remedy::Write(texts) => {
+                    let rules = texts.iter().map(|it| format!("{realm}:{it}"));
+                    (reason, Remedy::Write(rules.collect()))
+                }
+                advice @ Remedy::Advice(_) => (reason, advice),
+            })
         })
     }
 }
 
-fn part_flaw(prefix: &str) -> Option<(&'static str, Option<String>)> {
-    let spelling = || nearest(prefix, &ORGANISM_PARTS).map(str::to_owned);
-    let exists = ORGANISM_PARTS.iter().any(|it| it.starts_with(prefix));
-    (!exists).then(|| ("the organism has no such part", spelling()))
+fn remedy(spelling: Option<impl Into<String>>) -> Remedy {
+    spelling.map_or(Remedy::Advice(NO_ADVICE), Remedy::write)
 }
 
-fn ref_flaw(prefix: &str) -> Option<(&'static str, Option<String>)> {
-    let is_illegal = |it: char| it.is_control() || " ~^:\\".contains(it);
-    if prefix.contains(is_illegal) || prefix.contains("..") || prefix.contains("//") {
-        let trimmed = prefix.trim();
-        let spelling = (trimmed != prefix && ref_flaw(trimmed).is_none()).then_some(trimmed);
-        return Some(("git allows no such ref", spelling.map(str::to_owned)));
-    }
-    let fits = |folder: &&str| prefix.starts_with(folder) || folder.starts_with(prefix);
-    if REF_FOLDERS.iter().any(fits) {
+fn path_fault(prefix: &str) -> Option<Fault> {
+    let empty = prefix
+        .is_empty()
+        .then_some(("it is empty", Remedy::Advice(NO_ADVICE)));
+    empty.or_else(|| prefix_fault(prefix))
+}
+
+fn part_fault(prefix: &str) -> Option<Fault> {
+    let exists = ORGANISM_PARTS.iter().any(|it| it.starts_with(prefix));
+    (!exists).then(|| {
+        (
+            "the organism has no such part",
+            remedy(nearest(prefix, &ORGANISM_PARTS)),
+        )
+    })
+}
+
+/// A resource has no short form, and its prefix may end within `refs/heads/`.
+fn full_ref_fault(prefix: &str) -> Option<Fault> {
+    if !prefix.is_empty() && REF_FOLDERS.iter().any(|it| it.starts_with(prefix)) {
         return None;
     }
-    let prefix = prefix.trim_start_matches('/');
-    let branch = WRONG_BEGINNINGS.iter().find_map(|wrong| {
-        let (beginning, rest) = prefix.split_at_checked(wrong.len())?;
-        beginning.eq_ignore_ascii_case(wrong).then_some(rest)
-    });
-    let spelling = format!("{BRANCHES}{}", branch.unwrap_or(prefix));
-    Some(("a branch is named by its full ref", Some(spelling)))
+    ref_fault(prefix).or_else(|| {
+        let is_full = REF_FOLDERS.iter().any(|it| prefix.starts_with(it));
+        let full = format!(
+            "{BRANCHES}{}",
+            prefix.strip_prefix("heads/").unwrap_or(prefix)
+        );
+        (!is_full).then(|| ("a branch is named by its full ref", Remedy::write(full)))
+    })
 }
 
 #[cfg(test)]
@@ -166,6 +152,9 @@ mod tests {
             ("demo:release/**", "demo:refs/heads/release/"),
             ("demo:*", "demo:refs/heads/"),
             ("demo:refs/main", "demo:refs/heads/main"),
+            ("demo:refs/remotes/fork/main", "demo:refs/heads/main"),
+            ("demo:tags/v*", "demo:refs/tags/v"),
+            ("demo:release\\1", "demo:refs/heads/release/1"),
             ("demo:origin/main", "demo:refs/heads/main"),
             ("demo:/Refs/Heads/Main", "demo:refs/heads/Main"),
             ("demo: refs/heads/main", "demo:refs/heads/main"),
@@ -177,6 +166,15 @@ mod tests {
             assert!(flaw.ends_with(&format!("write {meant:?}")), "{flaw}");
             assert_eq!(realms().flaw(meant), None);
         }
+    }
+
+    #[test]
+    fn expands_braces_and_does_not_widen_the_rule() {
+        let flaw = realms().flaw("demo:refs/heads/{a,b}").expect("a flaw");
+        assert!(
+            flaw.ends_with(r#"write "demo:refs/heads/a" and "demo:refs/heads/b""#),
+            "{flaw}"
+        );
     }
 
     #[test]

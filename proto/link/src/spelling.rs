@@ -1,0 +1,360 @@
+//! Finds typed path patterns, branch names and ref prefixes that can never match, and offers the spelling that works.
+//!
+//! People bring the habits of shells, `.gitignore` and CI files: `src/{a,b}`, `release/*`, `origin/main`. Records take such
+//! text literally, so the rule would silently apply to nothing. These functions judge only what people type. The journal
+//! does not use them, and stored definitions keep their meaning.
+
+pub(crate) const BRANCHES: &str = "refs/heads/";
+const TAGS: &str = "refs/tags/";
+/// What people write before a name, and what they mean. A longer text comes before its own beginning.
+const WRONG_BEGINNINGS: [(&str, &str); 10] = [
+    (BRANCHES, ""),
+    (TAGS, TAGS),
+    ("refs/head/", ""),
+    ("ref/heads/", ""),
+    ("refs/branches/", ""),
+    ("refs/tag/", TAGS),
+    ("refs/", ""),
+    ("tags/", TAGS),
+    ("./", ""),
+    ("/", ""),
+];
+/// The most corrections for one text. Each pair of braces multiplies the spellings.
+const CORRECTIONS_MAX: usize = 64;
+pub(crate) const NO_ADVICE: &str = "correct or remove it";
+
+/// The reason why a text matches nothing, and the remedy.
+pub(crate) type Fault = (&'static str, Remedy);
+
+pub(crate) enum Remedy {
+    /// These texts together say what was meant. They may have further faults.
+    Write(Vec<String>),
+    /// A spelling would be a guess.
+    Advice(&'static str),
+}
+
+impl Remedy {
+    pub(crate) fn write(text: impl Into<String>) -> Remedy {
+        Remedy::Write(vec![text.into()])
+    }
+}
+
+/// A typed path pattern as records have it: without `./` at its beginning and `/` at its end.
+pub fn plain_pattern(typed: &str) -> &str {
+    typed.trim_start_matches("./").trim_end_matches('/')
+}
+
+/// Says why a pattern of paths in a repository matches nothing, and what to write. `None` if it can match.
+pub fn pattern_flaw(typed: &str) -> Option<String> {
+    explain(typed, |it| {
+        let plain = plain_pattern(it);
+        syntax_fault(plain).or_else(|| place_fault(plain))
+    })
+}
+
+/// Like [`pattern_flaw`], for files on a disk, which may lie in any folder.
+pub fn file_pattern_flaw(typed: &str) -> Option<String> {
+    explain(typed, syntax_fault)
+}
+
+/// Says why the short or full beginning of the names of refs matches nothing, and what to write. `None` if it can match.
+pub fn ref_prefix_flaw(typed: &str) -> Option<String> {
+    explain(typed, ref_fault)
+}
+
+/// Says why a short or full name is not the branch or tag that was meant, and what to write. `None` if it can be.
+pub fn ref_name_flaw(typed: &str) -> Option<String> {
+    explain(typed, |it| {
+        let is_several = it.contains(['*', '?', '[']) || alternatives(it).is_some();
+        if is_several || it.is_empty() || it.ends_with(['/', '.']) || it.ends_with(".lock") {
+            let advice = Remedy::Advice("name one branch, such as main");
+            return Some(("it is not the name of a branch", advice));
+        }
+        // Git allows a single pair of braces in a name.
+        ref_fault(it).filter(|_| !it.contains('{') || it.contains("@{"))
+    })
+}
+
+/// Describes the first fault of `typed`, with the spellings that remain after all corrections.
+pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<Fault>) -> Option<String> {
+    let (reason, _) = find(typed)?;
+    let (mut pending, mut spellings) = (vec![typed.to_owned()], Vec::new());
+    let mut advice = NO_ADVICE.to_owned();
+    for _ in 0..CORRECTIONS_MAX {
+        let Some(text) = pending.pop() else {
+            advice = format!("write {}", spellings.join(" and "));
+            break;
+        };
+        match find(&text) {
+            None => spellings.push(format!("{text:?}")),
+            Some((_, Remedy::Write(texts))) => pending.extend(texts.into_iter().rev()),
+            Some((_, Remedy::Advice(text))) => {
+                text.clone_into(&mut advice);
+                break;
+            }
+        }
+    }
+    Some(format!(
+        "{typed:?} matches nothing, because {reason}: {advice}"
+    ))
+}
+
+/// The texts that a shell makes of the first `{a,b}`. Braces without a comma are a part of a name.
+fn alternatives(text: &str) -> Option<Vec<String>> {
+    text.match_indices('}').find_map(|(end, _)| {
+        let (before, list) = text[..end].rsplit_once('{')?;
+        let expand = |it: &str| format!("{before}{}{}", it.trim(), &text[end + 1..]);
+        (list.contains(',') && !list.contains('}')).then(|| list.split(',').map(expand).collect())
+    })
+}
+
+/// The faults that patterns and prefixes share.
+fn shell_fault(text: &str) -> Option<Fault> {
+    if text.trim() != text {
+        return Some((
+            "it begins or ends with white space",
+            Remedy::write(text.trim()),
+        ));
+    }
+    if text.contains('\\') {
+        let unescaped = text
+            .replace("\\[", "[")
+            .replace("\\]", "]")
+            .replace("\\ ", " ");
+        let reason = "a backslash neither separates nor escapes";
+        return Some((reason, Remedy::write(unescaped.replace('\\', "/"))));
+    }
+    alternatives(text).map(|it| ("braces are not expanded", Remedy::Write(it)))
+}
+
+/// Finds the syntax of other pattern languages.
+fn syntax_fault(pattern: &str) -> Option<Fault> {
+    let is_regular = pattern.starts_with('^') || pattern.ends_with('$') || pattern.contains('|');
+    let (reason, advice) = if pattern.starts_with('!') {
+        (
+            "a leading ! would exclude nothing",
+            "list the paths that you mean",
+        )
+    } else if is_regular {
+        (
+            "a pattern is no regular expression",
+            "use *, ** and ?, and one pattern for each alternative",
+        )
+    } else if has_class(pattern) {
+        (
+            "brackets are no set of characters",
+            "write ? for one character, or one pattern for each",
+        )
+    } else {
+        return shell_fault(pattern);
+    };
+    Some((reason, Remedy::Advice(advice)))
+}
+
+/// Whether brackets are meant as a set: `[0-9]`, `[!a]`, `[Mm]` or `*.[ch]`. Names such as `app/[id]` are common.
+fn has_class(pattern: &str) -> bool {
+    pattern.match_indices('[').any(|(at, _)| {
+        let Some((set, _)) = pattern[at + 1..].split_once(']') else {
+            return false;
+        };
+        let is_range = |it: &[u8]| matches!(it, [from, b'-', to] if from < to);
+        let is_both_cases = matches!(set.as_bytes(), [a, b] if a != b && a.eq_ignore_ascii_case(b));
+        !set.is_empty() && set.as_bytes().chunks(3).all(is_range)
+            || is_both_cases
+            || set.starts_with(['!', '^'])
+            || pattern[..at].ends_with("*.")
+    })
+}
+
+/// Finds places that no commit has.
+fn place_fault(pattern: &str) -> Option<Fault> {
+    let has = |name: &str| pattern.split('/').any(|it| it == name);
+    Some(if matches!(pattern, "" | "." | "...") {
+        (
+            "it names no file or folder",
+            Remedy::Advice("write '**' for every path"),
+        )
+    } else if pattern.starts_with('/') || pattern.starts_with("~/") || has("..") {
+        let advice = "begin at the top of the repository, without a slash, as in src/app";
+        (
+            "an absolute path, or a path with .., is not a path pattern",
+            Remedy::Advice(advice),
+        )
+    } else if has("") || has(".") {
+        let parts = Vec::from_iter(pattern.split('/').filter(|it| !matches!(*it, "" | ".")));
+        (
+            "a path has no empty part and no part .",
+            Remedy::write(parts.join("/")),
+        )
+    } else if has("...") {
+        (
+            "only Go reads ... as all folders",
+            Remedy::write(pattern.replace("...", "**")),
+        )
+    } else if has(".git") {
+        ("no commit contains .git", Remedy::Advice(NO_ADVICE))
+    } else {
+        return None;
+    })
+}
+
+/// Finds what a prefix would have to contain literally.
+pub(crate) fn prefix_fault(prefix: &str) -> Option<Fault> {
+    shell_fault(prefix).or_else(|| {
+        let (literal, rest) = prefix.split_at(prefix.find(['*', '?', '[', '{'])?);
+        let remedy = match rest.trim_matches(['*', '/']) {
+            "" => Remedy::write(literal),
+            _ => Remedy::Advice("write the beginning that the names share, or list the names"),
+        };
+        Some(("a prefix has no wildcards", remedy))
+    })
+}
+
+/// The fault of a short or full prefix of refs. Below `refs/heads/`, every name that git allows counts as meant.
+pub(crate) fn ref_fault(prefix: &str) -> Option<Fault> {
+    if prefix.is_empty() {
+        return Some(("it is empty", Remedy::write(BRANCHES)));
+    }
+    prefix_fault(prefix)
+        .or_else(|| beginning_fault(prefix))
+        .or_else(|| {
+            let is_illegal = prefix.contains(|it: char| it.is_control() || " ~^:".contains(it))
+                || ["..", "//", "/.", ".lock/", "@{"]
+                    .iter()
+                    .any(|it| prefix.contains(it))
+                || prefix.starts_with('.');
+            is_illegal.then_some(("git allows no such ref", Remedy::Advice(NO_ADVICE)))
+        })
+}
+
+fn beginning_fault(prefix: &str) -> Option<Fault> {
+    // Benchmarks use the last.
+    if [BRANCHES, TAGS, "refs/bench/"]
+        .iter()
+        .any(|it| prefix.starts_with(it))
+    {
+        return None;
+    }
+    if prefix == "HEAD" {
+        return Some((
+            "HEAD is no branch",
+            Remedy::Advice("name the branch, such as main"),
+        ));
+    }
+    let of_remote = prefix.trim_start_matches("refs/").strip_prefix("remotes/");
+    let of_remote = of_remote.and_then(|it| Some(it.split_once('/')?.1));
+    if let Some(name) = of_remote.or(prefix.strip_prefix("origin/")) {
+        return Some((
+            "only a clone has the name of a remote before a branch",
+            Remedy::write(name),
+        ));
+    }
+    let meant = match prefix {
+        "refs/heads" | "refs/tags" => format!("{prefix}/"),
+        _ => WRONG_BEGINNINGS.iter().find_map(|(wrong, right)| {
+            let (beginning, rest) = prefix.split_at_checked(wrong.len())?;
+            beginning
+                .eq_ignore_ascii_case(wrong)
+                .then(|| format!("{right}{rest}"))
+        })?,
+    };
+    Some((
+        "a full ref begins with refs/heads/ or refs/tags/",
+        Remedy::write(meant),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn assert_advice(flaw: fn(&str) -> Option<String>, cases: &[(&str, &str)]) {
+        for (typed, advice) in cases {
+            let text = flaw(typed).expect(typed);
+            assert!(text.contains(advice), "{text}");
+        }
+    }
+
+    #[test]
+    fn refuses_patterns_of_other_languages_and_offers_a_spelling() {
+        assert_advice(
+            pattern_flaw,
+            &[
+                (
+                    "src/{pay,bill}",
+                    r#"braces are not expanded: write "src/pay" and "src/bill""#,
+                ),
+                (
+                    r".\{a, b}\*.{c,h}",
+                    r#"write "a/*.c" and "a/*.h" and "b/*.c" and "b/*.h""#,
+                ),
+                (r"app/\[id\]", r#"write "app/[id]""#),
+                ("src//a/./b ", r#"write "src/a/b""#),
+                ("./pkg/...", r#"write "pkg/**""#),
+                ("*.[ch]", "write ?"),
+                ("v[0-9]", "write ?"),
+                ("[Mm]akefile", "write ?"),
+                (r"^src/.*\.py$", "no regular expression"),
+                ("!docs", "exclude nothing"),
+                ("/src", "top of the repository"),
+                ("./", "'**'"),
+                (".git/hooks", "no commit"),
+                (&"{a,b}".repeat(40), NO_ADVICE),
+            ],
+        );
+    }
+
+    #[test]
+    fn accepts_names_that_only_look_like_other_languages() {
+        let names = "./src/ **/*.rs app/[id]/[...slug].tsx [user-id] {{project}}/{id} $id.tsx .* .github a,b";
+        for typed in names.split(' ').chain(["My Documents"]) {
+            assert_eq!(pattern_flaw(typed), None);
+        }
+        assert_eq!(file_pattern_flaw("../out/*.whl"), None);
+    }
+
+    #[test]
+    fn refuses_prefixes_that_no_ref_has_and_offers_a_spelling() {
+        assert_advice(
+            ref_prefix_flaw,
+            &[
+                ("release/*", r#"no wildcards: write "release/""#),
+                ("**", r#"write "refs/heads/""#),
+                ("origin/{main,release/*}", r#"write "main" and "release/""#),
+                ("refs/remotes/fork/main", r#"write "main""#),
+                (r"release\1", r#"write "release/1""#),
+                ("tags/v*", r#"write "refs/tags/v""#),
+                ("refs/tags", r#"write "refs/tags/""#),
+                ("*-stable", "list the names"),
+                ("HEAD", "name the branch"),
+                ("main dev", "git allows no such ref"),
+            ],
+        );
+        for typed in [
+            "main",
+            "heads/a",
+            "v1.",
+            "refs/heads/",
+            "refs/heads/origin/main",
+            "upstream/latest",
+        ] {
+            assert_eq!(ref_prefix_flaw(typed), None);
+        }
+    }
+
+    #[test]
+    fn a_name_is_one_branch_or_tag() {
+        assert_advice(
+            ref_name_flaw,
+            &[
+                ("origin/main", r#"write "main""#),
+                ("release/*", "name one branch"),
+                ("release/", "name one branch"),
+                ("{a,b}", "name one branch"),
+            ],
+        );
+        for typed in ["main", "a{b}", "refs/tags/v1", "refs/heads/origin/main"] {
+            assert_eq!(ref_name_flaw(typed), None);
+        }
+    }
+}
