@@ -74,6 +74,7 @@ impl Organism {
             base_optional: None,
             waived_checks: Vec::new(),
             pull_request_optional: None,
+            contents_optional: None,
         };
         let proposal = proposal.to_canonical();
         let key = EventId(rng.digest());

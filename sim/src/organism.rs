@@ -363,6 +363,7 @@ impl Organism {
             base_optional: None,
             waived_checks: Vec::new(),
             pull_request_optional: None,
+            contents_optional: None,
         }
     }
 

@@ -259,6 +259,7 @@ pub fn proposal(
         base_optional: None,
         waived_checks: Vec::new(),
         pull_request_optional: None,
+        contents_optional: None,
     })
 }
 

@@ -1,5 +1,7 @@
 //! Whether a commit has landed: a protected branch has reached it, and no stop has undone it.
 
+mod contents;
+
 use redlatch_types::Bytes;
 use redlatch_types::records::{GitRef, RollbackOrderV1};
 

@@ -82,6 +82,9 @@ refused! {
     Gitlink "gitlink_refused"
         "The commit contains submodules, whose content the verifiers have not checked."
         "Commit the files themselves, or have persons allow submodules: redlatch propose protect --submodules.";
+    OtherContents "contents_mismatch"
+        "The landing brings a commit or tree that its intent does not list, so it could hide declined work."
+        "Fetch the whole history of the branch, then run `redlatch land` again.";
     CandidateName "candidate_name"
         "The name of a candidate ref must be the full id of its commit."
         "Push <id>:refs/redlatch/candidate/<id>.";

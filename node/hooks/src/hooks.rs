@@ -196,6 +196,9 @@ async fn land(
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
     let permit = configured.gate.permit(&requested_move, intent).await;
     let permit = permit.map_err(|error| possible_holds.explain(error))?;
+    if let Some(listed) = &permit.listed {
+        repository.check_contents(&landing.new, listed)?;
+    }
     let state = configured.state(configured.gate.bounds().deadline).await?;
     let gate = &mut configured.gate;
     let until = let_through(gate, repository, &state, &permit, pusher.clone()).await?;

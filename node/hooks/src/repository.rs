@@ -11,6 +11,7 @@ use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::environment::{self, together};
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
 use redlatch_gate::push::{BRANCHES, CANDIDATES, EVIDENCE, LOGS};
+use redlatch_gate::rules::binding::ListedContents;
 use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
 use redlatch_gate::survey::Refs;
@@ -321,6 +322,26 @@ impl Repository {
         });
         let mode = found.map_err(Failure::from)?.permissions().mode();
         Ok(0o600 | mode & 0o666)
+    }
+
+    /// Checks that a landing brings only the commits and trees that its intent lists.
+    ///
+    /// # Errors
+    /// [`GateError`] if it brings others, or if git cannot tell.
+    pub(crate) fn check_contents(
+        &self,
+        new: &ObjectId,
+        listed: &ListedContents,
+    ) -> Result<(), GateError> {
+        let base = ObjectId::of_bytes(&listed.base.0).map(|(id, _)| id);
+        let base = base.or_else(|| self.git.resolve("HEAD", self.format).ok());
+        match listed
+            .contents
+            .covers(&self.git.contents(new, base.as_ref())?)
+        {
+            true => Ok(()),
+            false => Err(Refused::OtherContents.into()),
+        }
     }
 
     /// Checks that the new commit is based on the branch's current head.

@@ -31,6 +31,7 @@ macro_rules! fields {
 }
 
 // They use the macro above.
+mod declined;
 mod evidence;
 mod paths;
 
@@ -156,6 +157,8 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
             redefined_checks: list(text),
             blocks: list(block_receipt),
             measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
+            contents_optional: optional(|it: &Box<_>| declined::contents(it)),
+            declined_optional: optional(|it: &Box<_>| declined::earlier(it)),
             pull_request_optional: optional(pull_request),
         }
     )

@@ -155,6 +155,7 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
         base_optional: None,
         waived_checks: Vec::new(),
         pull_request_optional: None,
+        contents_optional: None,
     };
     let payload = proposal.to_canonical();
     let event_id = EventId(Digest::of(b"event"));

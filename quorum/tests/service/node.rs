@@ -133,6 +133,7 @@ impl Journal {
             base_optional: None,
             waived_checks: Vec::new(),
             pull_request_optional: None,
+            contents_optional: None,
         };
         let payload = proposal.to_canonical();
         let event_id = EventId(Digest::of(&new));

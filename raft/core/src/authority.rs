@@ -24,6 +24,7 @@ use redlatch_types::{
 };
 
 use crate::checks::{CheckJob, KeptReceipt};
+use crate::declined::Declined;
 use crate::evidence::{Canary, Evidence};
 use crate::intent_index::{IntentIndex, is_open};
 use crate::mission::Missions;
@@ -115,6 +116,10 @@ pub struct Authority {
     #[n(23)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub trusted_since: BTreeMap<SubjectId, u64>,
+    /// The landings that persons have declined. Not encoded if empty, as it is below feature level 10.
+    #[n(24)]
+    #[cbor(skip_if = "Declined::is_empty")]
+    pub declined: Declined,
     /// Finds the unfinished intents. It follows from the other fields.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

@@ -27,7 +27,7 @@ use crate::authority::{
     Transaction, TransactionStage,
 };
 use crate::planted::Bug;
-use crate::{checks, evidence, gates, heads, intent_index, mission};
+use crate::{checks, declined, evidence, gates, heads, intent_index, mission};
 use stops::{
     attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched,
     record_chain_position, rollback_ordered, stop_finished,
@@ -153,6 +153,7 @@ fn decline_recorded(
     person: &SubjectId,
     decline: &HumanDeclineV1,
 ) {
+    declined::remember(state, intent, person);
     let reason = Some(decline.reason.clone());
     answer_recorded(state, intent, person, &decline.assertion, reason);
 }

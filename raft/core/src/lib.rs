@@ -37,6 +37,7 @@ pub mod admit;
 pub mod authority;
 pub mod checks;
 pub mod decide;
+pub mod declined;
 pub mod development;
 pub mod evidence;
 pub mod evolve;

@@ -20,6 +20,12 @@ redlatch_types::planted_bugs! {
         UndoneIsReleased,
         /// The head of a free branch counts as a base.
         FreeHeadIsBase,
+        /// Declined work lands without persons.
+        DeclinedWorkLands,
+        /// The next attempt at a step lands without persons, although a person has declined the last one.
+        DeclinedStepLands,
+        /// A landing that was frozen before the decline of its commit goes on without persons.
+        DeclineComesTooLate,
         /// A repeat of the last RED is latched again.
         RedLatchedAgain,
         /// A clock reading counts although it names an earlier tick.

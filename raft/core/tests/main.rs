@@ -20,6 +20,7 @@ mod changes;
 mod checks;
 mod codec;
 mod deciders;
+mod declined_work;
 mod declines;
 mod empty;
 mod evidence;

@@ -6,9 +6,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use redlatch_journal::planted::Bug;
 
 use super::{
-    added_pins, admissions, authorize, bindings, blocks, boot, checks, deciders, declines, gates,
-    genesis, governance, heads, human, invariants, laws, missions, passkeys, positive, proof,
-    recorded_approvals, recovery, red, rollback, root, scope,
+    added_pins, admissions, authorize, bindings, blocks, boot, checks, deciders, declined_work,
+    declines, gates, genesis, governance, heads, human, invariants, laws, missions, passkeys,
+    positive, proof, recorded_approvals, recovery, red, rollback, root, scope,
 };
 
 /// The test that must fail with this bug.
@@ -22,6 +22,9 @@ fn noticed_by(bug: Bug) -> fn() {
         Bug::ResultOutlivesStop => scope::a_result_from_before_the_stop_of_its_runner_never_counts,
         Bug::UndoneIsReleased => heads::a_rollback_voids_the_open_release_and_later_ones_of_its_commit,
         Bug::FreeHeadIsBase => heads::a_free_branch_has_no_head_and_is_no_base,
+        Bug::DeclinedWorkLands => declined_work::persons_decide_a_declined_commit_or_tree_on_every_branch,
+        Bug::DeclinedStepLands => declined_work::persons_decide_all_later_attempts_at_a_declined_step,
+        Bug::DeclineComesTooLate => declined_work::a_decline_stops_the_same_work_in_an_open_intent,
         Bug::ActivatedBeforeItsTime => governance::m1_i18_a_mode_is_active_only_by_its_activation,
         Bug::RotationEndsBallots => {
             governance::a_planned_key_rotation_waits_up_to_ten_minutes_for_open_ballots
@@ -468,6 +471,9 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::AgentPicksItsJudge
         | Bug::LandsUnchecked
         | Bug::RedefinedCheckCounts
+        | Bug::DeclinedWorkLands
+        | Bug::DeclinedStepLands
+        | Bug::DeclineComesTooLate
         | Bug::AnyBaseCounts
         | Bug::DeliversUnchecked
         | Bug::TagsMove

@@ -5,8 +5,8 @@
 
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::records::{
-    ActionPayload, CallArgumentV1, CallInputV1, CallPayload, CallV1, CommitMarkerV1, EffectClaimV1,
-    SovereignActionIntentV1, SwapPayload, Text,
+    ActionPayload, AuthorityVariant, CallArgumentV1, CallInputV1, CallPayload, CallV1,
+    CommitMarkerV1, ContentsV1, EffectClaimV1, SovereignActionIntentV1, SwapPayload, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, OrganismId, SubjectId};
 
@@ -46,6 +46,36 @@ pub struct Permit {
     pub claim: EffectClaimV1,
     /// The record that the gate stores when it accepts the move.
     pub accepted_move: AcceptedMove,
+    /// What the gate must compare with the repository before the move.
+    pub listed: Option<ListedContents>,
+}
+
+/// What the proposer of a landing has told the journal about its commits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedContents {
+    /// The listed objects.
+    pub contents: ContentsV1,
+    /// The commit whose history is not listed. If empty, it is the head of the default branch.
+    pub base: Bytes,
+}
+
+impl ListedContents {
+    /// The list on which the journal has relied when it let a landing pass without persons. `None` if it needed none.
+    pub fn of(intent: &SovereignActionIntentV1) -> Option<ListedContents> {
+        let is_alone = intent.required_authority_variant != AuthorityVariant::Human;
+        Some(ListedContents {
+            contents: intent
+                .contents_optional
+                .as_deref()
+                .filter(|_| is_alone)?
+                .clone(),
+            base: intent
+                .payload
+                .land()?
+                .base_commit(intent.base_optional.as_ref())
+                .clone(),
+        })
+    }
 }
 
 /// Compares the intent and its proven marker with the move `wanted` by the push. `asked` is the
@@ -95,6 +125,7 @@ pub fn bind(
         intent: asked,
         claim,
         accepted_move,
+        listed: ListedContents::of(intent),
     })
 }
 
@@ -160,6 +191,7 @@ pub(crate) fn bind_call(
         marker: marker.marker,
     };
     let permit = Permit {
+        listed: None,
         wanted: Move {
             reference: resource.path,
             old: old.clone(),
@@ -279,6 +311,8 @@ pub(crate) mod tests {
             base_optional: None,
             redefined_checks: Vec::new(),
             measured_optional: None,
+            contents_optional: None,
+            declined_optional: None,
             blocks: Vec::new(),
             waived_checks: Vec::new(),
             pull_request_optional: None,

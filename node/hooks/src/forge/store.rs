@@ -9,7 +9,7 @@ use redlatch_client::client::random;
 use redlatch_client::git::{self, Git, GitError, ObjectId};
 use redlatch_gate::push::CANDIDATES;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
-use redlatch_gate::rules::binding::Move;
+use redlatch_gate::rules::binding::{ListedContents, Move};
 use redlatch_gate::survey::Refs;
 use redlatch_gate::{GateError, Refused};
 use redlatch_link::exit::Failure;
@@ -179,6 +179,27 @@ impl Store {
         world::timeout(FETCH_WAIT, fetch)
             .await
             .map_err(|_| busy())?
+    }
+
+    /// Whether a landing brings only the commits and trees that its intent lists.
+    fn brings_only(&self, new: &ObjectId, listed: &ListedContents) -> Result<bool, GateError> {
+        let mut base = Some(listed.base.0.clone()).filter(|it| !it.is_empty());
+        if base.is_none() {
+            let arguments = [
+                "ls-remote",
+                "--end-of-options",
+                &self.api.config.url,
+                "HEAD",
+            ];
+            base = git::listed_refs(&self.remote(ANSWER_TIMEOUT)?.run(&arguments)?).remove("HEAD");
+        }
+        let base = base
+            .map(|it| self.commit(&it))
+            .transpose()?
+            .map(|(id, _)| id);
+        Ok(listed
+            .contents
+            .covers(&self.git.contents(new, base.as_ref())?))
     }
 
     fn tree(&self, commit: &[u8]) -> Result<String, GateError> {
@@ -462,6 +483,11 @@ impl Forge for Store {
             && !self.git.is_ancestor(old, &new)?
         {
             return Ok(Some(Refused::NotFastForward.to_string()));
+        }
+        if let Some(listed) = ListedContents::of(intent)
+            && !self.brings_only(&new, &listed)?
+        {
+            return Ok(Some(Refused::OtherContents.to_string()));
         }
         match self.allows_submodules {
             Some(true) => {}

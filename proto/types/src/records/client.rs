@@ -175,6 +175,9 @@ pub struct ProposalV1 {
     /// The pull request that a landing is for.
     #[n(18)]
     pub pull_request_optional: Option<PullRequestV1>,
+    /// What a landing brings. Without it, persons decide in a repository with a declined landing.
+    #[n(19)]
+    pub contents_optional: Option<Box<super::ContentsV1>>,
 }
 
 /// The proposer withdraws an intent or transaction that is not committed yet.

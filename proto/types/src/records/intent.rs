@@ -6,6 +6,7 @@ use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActionClass, AuthorityVariant, Effect, Ingress, Mode, RiskClass, Tier};
 use super::block::BlockReceiptV1;
 use super::check::BaseV1;
+use super::declined::{ContentsV1, EarlierDeclineV1};
 use super::evidence::MeasuredV1;
 use super::refs::PullRequestV1;
 use crate::bytes::Digest;
@@ -189,6 +190,12 @@ pub struct SovereignActionIntentV1 {
     /// The evidence for a grant, a higher mode or a release. `None` for other actions, and below feature level 9.
     #[n(51)]
     pub measured_optional: Option<Box<MeasuredV1>>,
+    /// What the landing brings. Only if persons decide, or have declined a landing in this repository.
+    #[n(52)]
+    pub contents_optional: Option<Box<ContentsV1>>,
+    /// The earlier decline because of which persons decide this landing.
+    #[n(53)]
+    pub declined_optional: Option<Box<EarlierDeclineV1>>,
 }
 
 impl SovereignActionIntentV1 {

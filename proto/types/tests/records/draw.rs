@@ -292,6 +292,9 @@ structs! {
     CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms }
     CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs }
     BaseV1 { reference, head }
+    ContentsV1 { tree, ancestors_optional }
+    DeclinerV1 { person, intent_digest }
+    EarlierDeclineV1 { relation, decliner_optional }
     CheckRequestV1 { land, base_optional, definition_digest, pull_request_optional }
     ProtectionV1 { repository, ref_prefixes, allows_submodules }
     PullRequestV1 { number, head }
@@ -360,7 +363,7 @@ structs! {
         delegation_grant_digest_optional, promotion_target_subject_id_optional,
         expected_store_version, expected_boundary_version, expected_contract_version, evidence,
         rollback, expires_at, effect_deadline_ms, mission_id_optional, ingress,
-        asks_persons_optional, base_optional, waived_checks, pull_request_optional
+        asks_persons_optional, base_optional, waived_checks, pull_request_optional, contents_optional
     }
     WithdrawalV1 { intent_digest, reason }
     AgentQuorumDecisionV1 {
@@ -483,7 +486,8 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks, pull_request_optional, blocks, measured_optional
+        base_optional, waived_checks, redefined_checks, pull_request_optional, blocks, measured_optional,
+        contents_optional, declined_optional
     }
     SentinelRedOutboxV1 {
         outbox_epoch, previous_outbox_root_digest, red_verdict, source_intent_digest_optional,
@@ -733,4 +737,5 @@ words! {
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
     BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
+    DeclineRelation
 }

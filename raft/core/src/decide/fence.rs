@@ -21,11 +21,11 @@ use super::proof::check_stop_path;
 use super::{ensure, governance, require};
 use crate::admit::Command;
 use crate::authority::{Authority, Intent};
-use crate::evidence;
 use crate::mission::{check_intent_step, check_money};
 use crate::planted::Bug;
 use crate::rules_digests::RulesDigests;
 use crate::scope::{Act, acts_of};
+use crate::{declined, evidence};
 
 /// Refuses a positive act in these cases: a latch or freeze covers it, issuance is frozen, an earlier effect on its
 /// resource must be undone, or its blocks or its autonomy epoch are not those in force.
@@ -161,6 +161,7 @@ pub(super) fn check_still_authorised(state: &Authority, intent: &Intent) -> Resu
     // An intent from before the feature level of missions can be about money.
     check_money(governance, &i.payload)?;
     check_intent_step(state, i)?;
+    declined::check_intent(state, i)?;
     evidence::check_intent(state, i)?;
     check_stop_path(state)
 }

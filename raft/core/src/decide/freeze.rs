@@ -15,11 +15,11 @@ use super::{Decision, bundled, effects, governance, require, terms};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::checks::check_landing;
-use crate::evidence;
 use crate::mission::{check_money, check_proposal};
 use crate::planted::Bug;
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
+use crate::{declined, evidence};
 
 /// Freezes the intent. A latch does not stop this, because frozen bytes permit nothing. If it did,
 /// no subject could propose the reset that ends a freeze.
@@ -41,7 +41,11 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     let classified = with_authority(state, governance, subject, proposal, classified)?;
     crate::gates::check_landing(state, governance, proposal)?;
     let checked = check_landing(state, governance, subject, proposal)?;
-    let classified = match checked.redefined.is_empty() && proposal.waived_checks.is_empty() {
+    let earlier_decline = declined::check_proposal(state, proposal)?;
+    let classified = match checked.redefined.is_empty()
+        && proposal.waived_checks.is_empty()
+        && earlier_decline.is_none()
+    {
         true => classified,
         false => Classification {
             variant: AuthorityVariant::Human,
@@ -58,6 +62,8 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     let intent = SovereignActionIntentV1 {
         redefined_checks: checked.redefined,
         blocks: checked.blocks,
+        contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
+        declined_optional: earlier_decline.map(Box::new),
         measured_optional: evidence::check_proposal(state, proposal, classified.variant)?,
         ..build_intent(state, governance, subject, command, &classified, grant)
     };
@@ -306,6 +312,8 @@ fn build_intent(
         redefined_checks: Vec::new(),
         blocks: Vec::new(),
         measured_optional: None,
+        contents_optional: None,
+        declined_optional: None,
         pull_request_optional: proposal.pull_request_optional.clone(),
     }
 }

@@ -37,6 +37,7 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
     if level < SCOPE_LEVEL && is_of_scope_level(command) {
         return Err(Refusal::FeatureLevel);
     }
+
     match first_level(command) {
         Some(first) if level < first => Err(Refusal::FeatureLevel),
         Some(_) | None => Ok(()),
@@ -127,7 +128,8 @@ fn is_of_scope_level(command: &Command) -> bool {
         return false;
     };
     let payload = &freeze.payload.payload;
-    matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
+    freeze.payload.contents_optional.is_some()
+        || matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
         || matches!(payload, ActionPayload::BlockChange(it)
             if matches!(&**it, BlockPayload::Ratify(it) if it.checks.iter().any(has_check_terms)))
 }

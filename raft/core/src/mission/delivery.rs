@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use minicbor::{Decode, Encode};
 use redlatch_types::limits::CHECK_LEVEL;
 use redlatch_types::records::{
-    MissionBasis, MissionChange, MissionEventV1, ProofMethod, candidate_digest,
+    DeclinerV1, MissionBasis, MissionChange, MissionEventV1, ProofMethod, candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name};
 
@@ -29,6 +29,11 @@ pub struct Delivery {
     /// Number of the last event that has voided a proof. 0 if there is none.
     #[n(2)]
     pub voided_at: u64,
+    /// The last decline of a landing at each step or in its branches, by the index of the step. `None` is the time after
+    /// the last step. Not encoded if empty.
+    #[n(3)]
+    #[cbor(skip_if = "BTreeMap::is_empty")]
+    pub declined: BTreeMap<Option<u64>, DeclinerV1>,
 }
 
 /// Where the command of a step has passed.
@@ -58,6 +63,19 @@ impl Delivery {
 }
 
 impl Mission {
+    /// The decline because of which persons decide every landing of the current step.
+    pub fn decline_at_step(&self) -> Option<&DeclinerV1> {
+        self.delivery
+            .declined
+            .get(&self.current_step().map(|it| it as u64))
+    }
+
+    /// Sends all later landings of the current step to persons.
+    pub(crate) fn decline_step(&mut self, decliner: DeclinerV1) {
+        let step = self.current_step().map(|it| it as u64);
+        self.delivery.declined.insert(step, decliner);
+    }
+
     /// Whether a step is still to land something.
     pub fn has_open_landing_step(&self) -> bool {
         let mut steps = self.scope.steps.iter().zip(&self.proofs);

@@ -58,6 +58,9 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     for name in &intent.redefined_checks {
         line("CHANGES the definition of check", name);
     }
+    if let Some(earlier) = &intent.declined_optional {
+        line("DECLINED before", earlier);
+    }
 
     for (name, value) in intent
         .measured_optional

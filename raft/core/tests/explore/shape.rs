@@ -74,6 +74,8 @@ impl Shape {
             // They are below the feature level of these two. `heads.rs` and `scope.rs` test them.
             undone: _,
             trusted_since: _,
+            // The same for declined landings. `declined_work.rs` tests them.
+            declined: _,
             // It follows from the intents and transactions.
             intent_index: _,
         } = state;

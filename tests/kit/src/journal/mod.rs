@@ -386,6 +386,7 @@ impl World {
             base_optional: None,
             waived_checks: Vec::new(),
             pull_request_optional: None,
+            contents_optional: None,
         }
     }
 

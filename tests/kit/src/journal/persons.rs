@@ -124,6 +124,7 @@ impl World {
             base_optional: None,
             waived_checks: Vec::new(),
             pull_request_optional: None,
+            contents_optional: None,
         }
     }
     /// Freezes a change of the organism, proposed by the governor.

@@ -395,6 +395,7 @@ mod tests {
             base_optional: None,
             waived_checks: Vec::new(),
             pull_request_optional: None,
+            contents_optional: None,
         }
     }
 

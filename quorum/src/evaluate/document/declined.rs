@@ -1,0 +1,36 @@
+//! The forms of a landing's contents, and of an earlier decline.
+
+use redlatch_types::records::{ContentsV1, DeclinerV1, EarlierDeclineV1};
+use serde_json::Value;
+
+use super::{hex, list, name, optional, text};
+
+pub(super) fn contents(it: &ContentsV1) -> Value {
+    fields!(
+        it,
+        ContentsV1 {
+            tree: hex,
+            ancestors_optional: optional(list(hex)),
+        }
+    )
+}
+
+pub(super) fn earlier(it: &EarlierDeclineV1) -> Value {
+    fields!(
+        it,
+        EarlierDeclineV1 {
+            relation: text,
+            decliner_optional: optional(decliner),
+        }
+    )
+}
+
+fn decliner(it: &DeclinerV1) -> Value {
+    fields!(
+        it,
+        DeclinerV1 {
+            person: text,
+            intent_digest: text,
+        }
+    )
+}

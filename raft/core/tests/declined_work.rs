@@ -1,0 +1,204 @@
+//! Feature level 10: work that a person has declined never lands without persons.
+
+use redlatch_journal::replay::decide_again;
+use redlatch_journal::summary::summary;
+use redlatch_types::command::RawCommand;
+use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::records::*;
+use redlatch_types::*;
+
+use super::world::*;
+
+const OTHER_BRANCH: &str = "refs/heads/other";
+
+fn contents(tree: u8, ancestors: &[u8]) -> Box<ContentsV1> {
+    let id = |n: &u8| Bytes(vec![*n; 20]);
+    Box::new(ContentsV1 {
+        tree: id(&tree),
+        ancestors_optional: Some(ancestors.iter().map(id).collect()),
+    })
+}
+
+/// A landing that needs no check, and that the agent's grant reaches.
+fn landing(world: &World, commit: u8, contents: Option<Box<ContentsV1>>) -> ProposalV1 {
+    ProposalV1 {
+        contents_optional: contents,
+        ..world.proposal("agent", OTHER_BRANCH, NO_COMMIT, commit)
+    }
+}
+
+/// One of the two persons declines, so the intent stays open.
+fn decline(world: &mut World, intent: IntentDigest, person: &mut Person) {
+    let challenge = world.challenge(intent, person);
+    let decline = world.decline(challenge, person, "no");
+    world.ok(RawCommand::RecordDecline(Box::new(decline)));
+}
+
+/// A person declines a landing on `main` that waives its check.
+fn decline_on_main(
+    world: &mut World,
+    person: &mut Person,
+    commit: u8,
+    contents: Option<Box<ContentsV1>>,
+) -> IntentDigest {
+    let proposal = ProposalV1 {
+        waived_checks: vec![id("unit")],
+        contents_optional: contents,
+        ..world.proposal("agent", MAIN, NO_COMMIT, commit)
+    };
+    let intent = world.freeze_as("agent", &proposal).unwrap();
+    decline(world, intent, person);
+    intent
+}
+
+fn world() -> World {
+    let mut world = World::with_check();
+    world.raise_level(SCOPE_LEVEL);
+    world
+}
+
+/// Freezes a proposal. Returns why persons decide it, or `None` if it lands alone.
+fn relation(world: &mut World, proposal: &ProposalV1) -> Option<DeclineRelation> {
+    let digest = world.freeze_as("agent", proposal).unwrap();
+    let intent = world.intent(digest);
+    let is_for_persons = intent.required_authority_variant == AuthorityVariant::Human;
+    assert_eq!(is_for_persons, intent.declined_optional.is_some());
+    intent.declined_optional.map(|it| it.relation)
+}
+
+#[test]
+pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
+    let mut world = world();
+    let declined = decline_on_main(&mut world, &mut bob(), 1, Some(contents(101, &[])));
+    // The intent ends before the second person answers.
+    world.tick(world.intent(declined).expires_at);
+    world.ok(world.pulse(world.now()));
+    assert!(!world.state.authority.intents.contains_key(&declined));
+    let cut = ContentsV1 {
+        ancestors_optional: None,
+        ..*contents(102, &[])
+    };
+    for (commit, contents, expected) in [
+        (1, Some(contents(102, &[])), Some(DeclineRelation::Commit)),
+        (2, Some(contents(101, &[])), Some(DeclineRelation::Tree)),
+        (
+            2,
+            Some(contents(102, &[1, 103])),
+            Some(DeclineRelation::Ancestor),
+        ),
+        (
+            2,
+            Some(contents(102, &[3, 101])),
+            Some(DeclineRelation::Ancestor),
+        ),
+        (2, Some(Box::new(cut)), Some(DeclineRelation::Unknown)),
+        (2, None, Some(DeclineRelation::Unknown)),
+        (2, Some(contents(102, &[3, 103])), None),
+    ] {
+        let proposal = landing(&world, commit, contents);
+        assert_eq!(relation(&mut world, &proposal), expected, "{proposal:?}");
+    }
+    let replayed = decide_again(&world.leaves).expect("replayed");
+    assert_eq!(replayed.authority.declined, world.state.authority.declined);
+}
+
+#[test]
+fn persons_read_who_has_declined_and_can_still_land_the_commit() {
+    let mut world = world();
+    let declined = decline_on_main(&mut world, &mut bob(), 1, Some(contents(101, &[])));
+    let again = world
+        .freeze_as("agent", &landing(&world, 2, Some(contents(101, &[]))))
+        .unwrap();
+    let line = format!(
+        "DECLINED before: bob has declined a commit with the same files (intent {declined})\n"
+    );
+    assert!(summary(&world.intent(again), &again).contains(&line));
+    world.finish_approved(again);
+}
+
+#[test]
+pub(super) fn a_decline_stops_the_same_work_in_an_open_intent() {
+    let (mut world, mut bob) = (world(), bob());
+    decline_on_main(&mut world, &mut bob, 1, Some(contents(101, &[])));
+    let same = world
+        .freeze_as("agent", &landing(&world, 2, Some(contents(102, &[]))))
+        .unwrap();
+    let unrelated = world
+        .freeze_as("agent", &landing(&world, 4, Some(contents(104, &[]))))
+        .unwrap();
+    let prepared = world.prepare(same);
+    decline_on_main(&mut world, &mut bob, 3, Some(contents(102, &[])));
+    assert_eq!(
+        world.refused(RawCommand::Commit(prepared)),
+        Refusal::WrongVariant
+    );
+    world.authorize(unrelated);
+}
+
+#[test]
+pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
+    let mut world = World::with_crew();
+    world.raise_level(SCOPE_LEVEL);
+    world.start_mission(brief_with_step(work_contract(|_| {})));
+    let attempt = |world: &mut World, is_redefined: bool| {
+        world.run_until(RunPhase::Gate);
+        let commit = world.run_commit();
+        world.checked(world.run_proposal(commit), |it| {
+            it.check_optional
+                .iter_mut()
+                .for_each(|it| it.is_redefined = is_redefined);
+        });
+        world.run_until(RunPhase::MergeWait);
+        let proposal = ProposalV1 {
+            contents_optional: Some(contents(commit + 100, &[])),
+            ..world.run_proposal(commit)
+        };
+        world.freeze_as("worker", &proposal).unwrap()
+    };
+    let first = attempt(&mut world, true);
+    decline(&mut world, first, &mut bob());
+    for _ in 0..2 {
+        let gives_up = RunActV1::Fail(RunEnd::Refused, DebriefV1::default());
+        world.report_as("worker", gives_up).unwrap();
+        let next = attempt(&mut world, false);
+        let next = world.intent(next);
+        assert_eq!(next.required_authority_variant, AuthorityVariant::Human);
+        assert_eq!(
+            next.declined_optional.unwrap().relation,
+            DeclineRelation::Step
+        );
+    }
+    let outside = landing(&world, 90, Some(contents(91, &[])));
+    assert_eq!(relation(&mut world, &outside), None);
+}
+
+#[test]
+fn refuses_contents_that_are_too_long_or_no_object_ids() {
+    let mut world = world();
+    let long = contents(101, &[3; 2 * ContentsV1::ANCESTORS_MAX + 1]);
+    let short = ContentsV1 {
+        tree: Bytes(vec![1]),
+        ancestors_optional: None,
+    };
+    for (contents, refusal) in [
+        (long, Refusal::LimitExceeded),
+        (Box::new(short), Refusal::UnlandableCandidate),
+    ] {
+        let proposal = landing(&world, 1, Some(contents));
+        assert_eq!(world.freeze_as("agent", &proposal), Err(refusal));
+    }
+}
+
+#[test]
+fn an_earlier_level_remembers_nothing_and_writes_no_leaf_about_contents() {
+    let mut world = World::with_check();
+    decline_on_main(&mut world, &mut bob(), 1, None);
+    let (again, leaves) = (landing(&world, 1, None), world.leaves.len());
+    let listed = landing(&world, 1, Some(contents(101, &[])));
+    assert_eq!(
+        world.freeze_as("agent", &listed),
+        Err(Refusal::FeatureLevel)
+    );
+    assert_eq!(world.leaves.len(), leaves);
+    assert_eq!(relation(&mut world, &again), None);
+}
