@@ -3,6 +3,7 @@
 pub mod request;
 mod signer;
 mod subjects;
+pub(crate) mod unmatched;
 
 use std::path::Path;
 use std::pin::pin;

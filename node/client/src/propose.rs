@@ -14,12 +14,14 @@ mod builds;
 mod change;
 mod check;
 mod constitution;
+mod defining_paths;
 mod evidence;
 pub mod grants;
 mod mode;
 mod refs;
 mod served_paths;
 mod test_paths;
+mod warnings;
 
 pub mod parse;
 pub mod subject;
@@ -60,7 +62,8 @@ use crate::{deciders, intent};
 pub use block::Block;
 pub use builds::{Build, Builds};
 pub use change::{Change, Promotion, Swap};
-pub use check::{CHECK_SECONDS, Check, usual_paths};
+pub use check::{CHECK_SECONDS, Check};
+pub use defining_paths::usual_paths;
 pub use evidence::{Evidence, Spec};
 pub use refs::{Adoption, Protection};
 pub use served_paths::ServedPaths;
@@ -103,7 +106,9 @@ impl Client {
                 in_force.check_admission_level(feature)?;
             }
             let now = client.signed_status().await?.record().state_time;
-            payload(client, change, in_force, now).await
+            let action = payload(client, change, in_force, now).await?;
+            warnings::report(client, change, &action.0, in_force);
+            Ok(action)
         };
         propose_action(client, change.content(), action, terms).await
     }

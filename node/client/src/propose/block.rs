@@ -1,10 +1,11 @@
 //! A block, as people write it for `redlatch block ratify`.
 
+use redlatch_link::spelling::ref_name_flaw;
 use redlatch_types::Name;
 use redlatch_types::records::{ActionPayload, BlockPayload, BlockV1, GitRef, RiskClass};
 
 use super::check::{Check, check_usable, completed};
-use super::text;
+use super::{parse, text};
 use crate::client::request::Content;
 use crate::failure::{Failure, usage};
 use crate::git::full_ref;
@@ -44,6 +45,11 @@ impl Block {
         in_force: &InForce,
         reporter: &Reporter,
     ) -> Result<ActionPayload, Failure> {
+        if let Some(flaw) = ref_name_flaw(&self.branch) {
+            return Err(usage(&format!("--branch {flaw}")));
+        }
+        let paths =
+            parse::patterns(&self.paths).map_err(|flaw| usage(&format!("--path {flaw}")))?;
         let branch = GitRef {
             repository: named(self.repository.as_ref(), in_force)?,
             reference: text("--branch", &full_ref(&self.branch))?,
@@ -51,10 +57,7 @@ impl Block {
         if in_force.constitution.checks_of(&branch).next().is_none() {
             reporter.notice("warning: the branch has no check of its own, so every landing needs the checks of all blocks: see redlatch propose check");
         }
-        let paths = self
-            .paths
-            .iter()
-            .map(|it| text("--path", it.trim_start_matches("./").trim_end_matches('/')));
+
         let checks = self.checks.iter().map(|it| {
             let check = Check {
                 repository: branch.repository.to_string(),
@@ -66,7 +69,7 @@ impl Block {
         let old = in_force.constitution.block(&branch.repository, &self.name);
         let block = in_force.constitution.with_next_versions(BlockV1 {
             name: self.name.clone(),
-            paths: paths.collect::<Result<_, _>>()?,
+            paths,
             checks: checks.collect::<Result<_, _>>()?,
             branch,
             boundary_version: 0,

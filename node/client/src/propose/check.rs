@@ -1,17 +1,18 @@
 //! A named check, as people write it: in the file of the constitution, and for `redlatch propose check`.
 
-use std::collections::BTreeSet;
-
 use redlatch_types::Digest;
 use redlatch_types::limits::CHECKS_PER_REPOSITORY_MAX;
-use redlatch_types::pattern::Pattern;
+
 use redlatch_types::records::{ActorKind, CheckTermsV1, CheckV1, ConstitutionV1, Text};
 use serde::{Deserialize, Serialize};
 
+use super::test_paths::usual_test_paths;
+use super::{defining_paths, parse};
 use crate::attest::check_passable;
 use crate::client::request::Content;
+use crate::client::unmatched::Definition;
 use crate::failure::{Failure, usage};
-use crate::git::full_ref;
+use crate::git::Git;
 use crate::in_force::InForce;
 
 /// How long a check may run, unless people say otherwise.
@@ -91,12 +92,7 @@ impl Check {
         } else {
             &self.refs[..]
         };
-        let paths = |list: &[String]| {
-            let plain = list
-                .iter()
-                .map(|it| it.trim_start_matches("./").trim_end_matches('/'));
-            plain.map(text).collect::<Result<Vec<_>, _>>()
-        };
+        let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| about(&flaw));
         let runners = self
             .runners
             .iter()
@@ -104,10 +100,7 @@ impl Check {
         let check = CheckV1 {
             repository: self.repository.parse().map_err(|fault| about(&fault))?,
             name: self.name.parse().map_err(|fault| about(&fault))?,
-            ref_prefixes: refs
-                .iter()
-                .map(|it| text(&full_ref(it)))
-                .collect::<Result<_, _>>()?,
+            ref_prefixes: parse::ref_prefixes(refs).map_err(|flaw| about(&flaw))?,
             command: text(&self.command)?,
             time_limit_seconds: self.time_limit,
             runners: runners.collect::<Result<_, _>>()?,
@@ -128,6 +121,52 @@ impl Check {
         Ok(check)
     }
 
+    /// The default defining paths, for the command and the setup.
+    pub fn usual_paths(&self) -> Vec<String> {
+        defining_paths::of_commands(&self.command, &self.setup)
+    }
+
+    /// Says which defaults the typed paths drop, and which typed patterns and prefixes match nothing in the repository
+    /// `git` today. Call it before the defaults are filled in. The caller puts `warning: ` before each line.
+    pub fn warnings(&self, git: &Git) -> Vec<String> {
+        let unmatched = self.definition().warnings(git, ".");
+        self.dropped_defaults()
+            .into_iter()
+            .chain(unmatched)
+            .collect()
+    }
+
+    pub(super) fn dropped_defaults(&self) -> Option<String> {
+        let dropped = defining_paths::dropped(self.usual_paths(), &self.paths);
+        (!self.paths.is_empty() && !dropped.is_empty()).then(|| {
+            format!(
+                "check {}: the named paths replace the defaults, so name these too if persons should decide their changes: {}",
+                self.name,
+                dropped.join(", ")
+            )
+        })
+    }
+
+    /// The typed prefixes and patterns. A default is left out, because most defaults match nothing in one project.
+    pub(super) fn definition(&self) -> Definition {
+        let defaults = [self.usual_paths(), usual_test_paths()].concat();
+        let patterns = self
+            .paths
+            .iter()
+            .chain(&self.dependency_paths)
+            .chain(&self.test_paths);
+        Definition {
+            repository: self.repository.clone(),
+            name: format!("check {}", self.name),
+            prefixes: self.refs.clone(),
+            patterns: patterns
+                .filter(|it| !defaults.contains(it))
+                .cloned()
+                .collect(),
+            ignores_case: true,
+        }
+    }
+
     pub(super) fn content(&self) -> Content {
         Content::of("propose check")
             .text("repository", &self.repository)
@@ -143,28 +182,6 @@ impl Check {
             .unless("old_tests_may_change", self.old_tests_may_change, "false")
             .unless("lfs", self.lfs, "false")
     }
-}
-
-/// The usual files that define what a command checks: the scripts that it names, and the settings of its programs.
-pub fn usual_paths(command: &str) -> Vec<String> {
-    let words = command.split(|it: char| it.is_whitespace() || ";&|()".contains(it));
-    let paths = words.flat_map(|word| match word.rsplit('/').next().unwrap_or(word) {
-        "make" => vec!["Makefile", "GNUmakefile", "**/*.mk"],
-        "pytest" | "tox" => vec![
-            "**/conftest.py",
-            "pytest.*",
-            ".pytest.*",
-            "pyproject.toml",
-            "setup.cfg",
-            "tox.ini",
-        ],
-        "npm" | "pnpm" | "yarn" => vec!["package.json", ".npmrc"],
-        "cargo" => vec![".cargo", ".config/nextest.toml", "rust-toolchain*"],
-        _ if word.starts_with("./") || word.ends_with(".sh") => vec![word.trim_start_matches("./")],
-        _ => Vec::new(),
-    });
-    let paths = paths.filter(|it| Pattern::new(it).is_ok() && !it.contains("..."));
-    Vec::from_iter(BTreeSet::from_iter(paths.map(str::to_owned)))
 }
 
 /// The next constitution, with this check in place of the one of its name. Without a command, it only removes that one.
@@ -207,7 +224,7 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
             .hint("enrol one with redlatch enrol, and admit it"));
     }
     if check.paths.is_empty() {
-        check.paths = usual_paths(&check.command);
+        check.paths = check.usual_paths();
     }
     check.record().map_err(|it| usage(&it))
 }
@@ -253,13 +270,48 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
 mod tests {
     use super::*;
 
+    fn check() -> Check {
+        Check {
+            repository: "demo".to_owned(),
+            name: "test".to_owned(),
+            command: "make".to_owned(),
+            time_limit: 1,
+            runners: vec!["runner".to_owned()],
+            setup: "./install".to_owned(),
+            ..Check::default()
+        }
+    }
+
     #[test]
-    fn finds_the_usual_paths_of_a_command() {
-        assert_eq!(usual_paths("./ci/run && sh test.sh"), ["ci/run", "test.sh"]);
-        assert_eq!(
-            usual_paths("npm test;go test ./..."),
-            [".npmrc", "package.json"]
+    fn refuses_a_prefix_or_pattern_that_can_never_match() {
+        let lists: [fn(&mut Check) -> &mut Vec<String>; 4] = [
+            |it| &mut it.refs,
+            |it| &mut it.paths,
+            |it| &mut it.dependency_paths,
+            |it| &mut it.test_paths,
+        ];
+        for list in lists {
+            let mut check = check();
+            list(&mut check).push("{a,b}".to_owned());
+            let fault = check.record().expect_err("braces");
+            assert!(fault.ends_with(r#"write "a" and "b""#), "{fault}");
+        }
+    }
+
+    #[test]
+    fn warns_of_dropped_defaults_and_of_typed_paths_that_match_nothing() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (git, mut check) = (
+            crate::client::unmatched::tests::repository(folder.path()),
+            check(),
         );
-        assert!(usual_paths(".venv/bin/pytest -q").contains(&"**/conftest.py".to_owned()));
+        assert_eq!(check.warnings(&git), [""; 0]);
+        check.paths = ["src", "**/*.mk", "cj"].map(str::to_owned).to_vec();
+        let [dropped, unmatched] = &check.warnings(&git)[..] else {
+            panic!("two warnings are expected");
+        };
+        let defaults = ": **/.venv, **/GNUmakefile, **/Makefile, **/node_modules, install";
+        assert!(dropped.ends_with(defaults), "{dropped}");
+        assert!(unmatched.contains("\"cj\" matches no file"), "{unmatched}");
     }
 }

@@ -137,7 +137,7 @@ pub(super) fn edited(
         }
     }
     super::check::check_usable(&next, in_force).map_err(usage)?;
-    // A prefix that is already in force must not block another amendment.
+    // A definition that is already in force must not block another amendment.
     let known = flaws(current);
     for flaw in flaws(&next) {
         if !known.contains(&flaw) {
@@ -148,7 +148,7 @@ pub(super) fn edited(
     Ok(next)
 }
 
-/// Says which prefixes of a constitution match nothing.
+/// Says which prefixes and patterns of a constitution match nothing.
 fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
     let (reserved, clauses) = (&constitution.mission_refs, &constitution.policy_clauses);
     let known = || {
@@ -169,7 +169,28 @@ fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
             .into_iter()
             .map(|it| format!("clause {}: {it}", clause.clause_id))
     });
-    of_missions.chain(of_clauses).collect()
+    let of_reserved = parse::flaws(&constitution.reserved_resources, &[], [].iter());
+    let of_reserved = of_reserved
+        .iter()
+        .map(|it| format!("reserved_resources: {it}"));
+    let checks = constitution
+        .checks
+        .iter()
+        .map(|it| Check::of(it).record().err());
+    let protections = constitution
+        .protections
+        .iter()
+        .map(|it| Protection::of(it).record().err());
+    let served = constitution
+        .served_paths
+        .iter()
+        .map(|it| ServedPaths::of(it).record().err());
+    let of_records = checks.chain(protections).chain(served).flatten();
+    of_missions
+        .chain(of_clauses)
+        .chain(of_reserved)
+        .chain(of_records)
+        .collect()
 }
 
 impl Edited {
@@ -232,16 +253,13 @@ impl Edited {
         next.mission_refs = mission_refs.collect::<Result<_, _>>()?;
         let reserved = self.reserved_resources.iter().map(|it| parse::scope(it));
         next.reserved_resources = reserved.collect::<Result<_, _>>()?;
-        next.checks = self
-            .checks
-            .iter()
-            .map(Check::record)
-            .collect::<Result<_, _>>()?;
-        next.protections = self
-            .protections
-            .iter()
-            .map(Protection::record)
-            .collect::<Result<_, _>>()?;
+        next.checks = parse::records(&self.checks, &current.checks, Check::of, Check::record)?;
+        next.protections = parse::records(
+            &self.protections,
+            &current.protections,
+            Protection::of,
+            Protection::record,
+        )?;
         next.protections
             .sort_by(|a, b| a.repository.cmp(&b.repository));
         ServedPaths::replace(&self.served_paths, &mut next)?;
@@ -331,6 +349,7 @@ fn public_key(text: &str) -> Result<PublicKey, String> {
 #[cfg(test)]
 mod tests {
     use redlatch_link::file::{self, Access};
+    use redlatch_types::records::{CheckTermsV1, CheckV1, ProtectionV1, ServedPathsV1};
 
     use super::*;
 
@@ -415,5 +434,47 @@ mod tests {
         );
         let flawed = typed.apply(&current, 0).expect("read");
         edited(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only a warning");
+    }
+
+    #[test]
+    fn keeps_an_old_definition_that_matches_nothing_and_refuses_it_as_a_new_one() {
+        let (sound, mut flawed) = (current(), current());
+        let (repository, listed) = (Name::new("demo").expect("a name"), |it| {
+            vec![Text::lossy(it)]
+        });
+        flawed.protections.push(ProtectionV1 {
+            repository: repository.clone(),
+            ref_prefixes: listed("refs/heads/{a,b}"),
+            allows_submodules: false,
+        });
+        flawed.served_paths.push(ServedPathsV1 {
+            repository: repository.clone(),
+            paths: listed("src\\a"),
+        });
+        flawed.checks.push(CheckV1 {
+            repository,
+            name: "test".parse().expect("a name"),
+            ref_prefixes: listed("refs/heads/release/*"),
+            command: Text::lossy("ls"),
+            time_limit_seconds: 1,
+            runners: vec!["runner".parse().expect("a name")],
+            defining_paths: Vec::new(),
+            terms: CheckTermsV1::default(),
+        });
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("constitution.toml");
+        std::fs::write(&file, config::print(&Edited::of(&flawed)).expect("printed"))
+            .expect("written");
+        let next =
+            edited(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only warnings");
+        assert_eq!(
+            (Edited::of(&next), flaws(&next).len()),
+            (Edited::of(&flawed), 3)
+        );
+        let failure = edited(&file, &in_force(&sound), 0, &Reporter::default()).expect_err("new");
+        assert!(
+            failure.text.ends_with("write \"refs/heads/release/\""),
+            "{failure}"
+        );
     }
 }

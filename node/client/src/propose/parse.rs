@@ -1,8 +1,11 @@
-//! Resource scopes, durations and rates as people write them.
+//! Resource scopes, patterns, prefixes, durations and rates as people write them.
 
 use redlatch_link::prefix::Realms;
+use redlatch_link::spelling::{pattern_flaw, plain_pattern, ref_prefix_flaw};
 use redlatch_types::Name;
 use redlatch_types::records::{ActionClass, ResourceScope, Text};
+
+use crate::git::full_ref;
 
 /// The units of a duration with their seconds, the largest first.
 const UNITS: [(char, u64); 4] = [('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
@@ -43,6 +46,38 @@ pub fn scope(text: &str) -> Result<ResourceScope, String> {
         repository: Name::new(realm).map_err(|error| error.to_string())?,
         ref_prefix: Text::new(path).map_err(|error| error.to_string())?,
     })
+}
+
+/// Parses patterns of paths, and refuses one that can never match.
+pub(super) fn patterns(typed: &[String]) -> Result<Vec<Text>, String> {
+    let read = |it: &String| match pattern_flaw(it) {
+        Some(flaw) => Err(flaw),
+        None => Text::new(plain_pattern(it)).map_err(|fault| format!("{it:?}: {fault}")),
+    };
+    typed.iter().map(read).collect()
+}
+
+/// Parses short or full beginnings of the names of refs, and refuses one that can never match.
+pub(super) fn ref_prefixes(typed: &[String]) -> Result<Vec<Text>, String> {
+    let read = |it: &String| match ref_prefix_flaw(it) {
+        Some(flaw) => Err(flaw),
+        None => Text::new(&full_ref(it)).map_err(|fault| format!("{it:?}: {fault}")),
+    };
+    typed.iter().map(read).collect()
+}
+
+/// The records of typed definitions. An unchanged one keeps its record, even if this build would refuse it as a new one.
+pub(super) fn records<'a, T: PartialEq + 'a, R: Clone>(
+    typed: impl IntoIterator<Item = &'a T>,
+    current: &[R],
+    written: fn(&R) -> T,
+    record: fn(&T) -> Result<R, String>,
+) -> Result<Vec<R>, String> {
+    let read = |it: &T| match current.iter().find(|old| written(old) == *it) {
+        Some(old) => Ok(old.clone()),
+        None => record(it),
+    };
+    typed.into_iter().map(read).collect()
 }
 
 /// A scope as people write it.

@@ -2,11 +2,13 @@
 
 use std::path::PathBuf;
 
+use redlatch_link::spelling::ref_name_flaw;
 use redlatch_link::text::cut_list;
 use redlatch_types::records::{ConstitutionV1, GitRef, LandPayload, ProtectionV1, Text};
 use redlatch_types::{Bytes, Digest, Name};
 use serde::{Deserialize, Serialize};
 
+use super::parse;
 use crate::client::Client;
 use crate::client::request::Content;
 use crate::clone::{self, Remote};
@@ -48,18 +50,12 @@ impl Protection {
     /// # Errors
     /// What is invalid.
     pub fn record(&self) -> Result<ProtectionV1, String> {
-        let prefix = |it: &String| match it.contains(['*', '?', '[', ' ']) {
-            true => Err(format!(
-                "{it:?} is no beginning of a name: write release/ for all branches below it"
-            )),
-            false => Text::new(&full_ref(it)).map_err(|fault| fault.to_string()),
-        };
         let record = ProtectionV1 {
             repository: self
                 .repository
                 .parse()
                 .map_err(|fault| format!("repository: {fault}"))?,
-            ref_prefixes: self.refs.iter().map(prefix).collect::<Result<_, _>>()?,
+            ref_prefixes: parse::ref_prefixes(&self.refs)?,
             allows_submodules: self.submodules,
         };
         record
@@ -150,9 +146,10 @@ impl Adoption {
         let head = push::remote_head(&git, &remote.address, &reference, format)?;
         let new = head.as_ref().map_or(Vec::new(), |it| it.bytes().to_vec());
         let Some(old) = known.filter(|it| *it != new) else {
+            let flaw = ref_name_flaw(&self.reference).filter(|_| !self.reference.is_empty());
             return Err(
                 usage(&format!("the journal has no other head of {reference}"))
-                    .hint("there is nothing to adopt"),
+                    .hint(flaw.unwrap_or("there is nothing to adopt".to_owned())),
             );
         };
         if let Some(head) = &head {

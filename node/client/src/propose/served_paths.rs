@@ -6,6 +6,7 @@ use redlatch_types::Digest;
 use redlatch_types::records::{ConstitutionV1, ServedPathsV1, Text};
 use serde::{Deserialize, Serialize};
 
+use super::parse;
 use crate::client::request::Content;
 use crate::failure::{Failure, usage};
 use crate::in_force::InForce;
@@ -37,20 +38,18 @@ impl ServedPaths {
     /// Replaces the served paths of a constitution. A repository without paths gets no record.
     pub(super) fn replace(all: &[ServedPaths], next: &mut ConstitutionV1) -> Result<(), String> {
         let records = all.iter().filter(|it| !it.paths.is_empty());
-        next.served_paths = records.map(ServedPaths::record).collect::<Result<_, _>>()?;
+        next.served_paths = parse::records(
+            records,
+            &next.served_paths,
+            ServedPaths::of,
+            ServedPaths::record,
+        )?;
         next.served_paths.sort_by_key(|it| it.repository.clone());
         next.check_served_paths().map_err(|it| it.to_string())
     }
 
-    fn record(&self) -> Result<ServedPathsV1, String> {
-        let pattern = |it: &String| match it.trim_start_matches("./").trim_end_matches('/') {
-            "." => Err("write '**' to serve every path".to_owned()),
-            path if path.starts_with('!') => Err(format!(
-                "{it:?} would exclude nothing: list the paths to serve"
-            )),
-            path => Text::new(path).map_err(|fault| format!("{it:?}: {fault}")),
-        };
-        let mut paths: Vec<Text> = self.paths.iter().map(pattern).collect::<Result<_, _>>()?;
+    pub(super) fn record(&self) -> Result<ServedPathsV1, String> {
+        let mut paths = parse::patterns(&self.paths)?;
         let mut seen = BTreeSet::new();
         paths.retain(|it| seen.insert(it.to_string()));
         let repository = self.repository.parse();

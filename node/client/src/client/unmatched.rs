@@ -1,0 +1,219 @@
+//! Warns of typed patterns and prefixes that match nothing in the repository today.
+//!
+//! Such a definition may be meant for a later file or branch, so it is not refused.
+
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_link::spelling::plain_pattern;
+use redlatch_types::pattern::Pattern;
+use redlatch_types::records::{ResourceScope, TAGS};
+
+use crate::client::Client;
+use crate::git::{Git, full_ref, listed_refs};
+use crate::in_force::InForce;
+
+const BRANCHES: &str = "refs/heads/";
+/// How long each call of git may delay a proposal.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The patterns and prefixes that a person has typed for one rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Definition {
+    pub(crate) repository: String,
+    /// Names the rule in a warning, such as `check test`.
+    pub(crate) name: String,
+    /// Short or full beginnings of the names of refs.
+    pub(crate) prefixes: Vec<String>,
+    /// Patterns of files and folders.
+    pub(crate) patterns: Vec<String>,
+    /// Whether the patterns match in any letter case.
+    pub(crate) ignores_case: bool,
+}
+
+impl Definition {
+    /// The prefix of a resource. `None` if it is not about refs.
+    pub(crate) fn of_scope(name: &str, scope: &ResourceScope) -> Option<Definition> {
+        let prefix = scope.ref_prefix.to_string();
+        prefix.starts_with("refs/").then(|| Definition {
+            repository: scope.repository.to_string(),
+            name: name.to_owned(),
+            prefixes: vec![prefix],
+            ..Definition::default()
+        })
+    }
+
+    /// What matches nothing in the repository at `address`. The files come from the objects of `git`.
+    pub(crate) fn warnings(&self, git: &Git, address: &str) -> Vec<String> {
+        let mut prefixes = Vec::from_iter(self.prefixes.iter().map(|it| full_ref(it)));
+        // A whole kind of refs cannot be misspelt.
+        prefixes.retain(|it| !BRANCHES.starts_with(it) && it != TAGS);
+        if prefixes.is_empty() && self.patterns.is_empty() {
+            return Vec::new();
+        }
+        let mut warnings = Vec::new();
+        if self
+            .compare(&prefixes, (git, address), &mut warnings)
+            .is_none()
+        {
+            warnings.push(format!(
+                "cannot tell what it matches today: that needs a current clone of {}",
+                self.repository
+            ));
+        }
+        Vec::from_iter(warnings.iter().map(|it| format!("{}: {it}", self.name)))
+    }
+
+    /// Returns `None` if git cannot list the refs or the files.
+    fn compare(
+        &self,
+        prefixes: &[String],
+        (git, address): (&Git, &str),
+        warnings: &mut Vec<String>,
+    ) -> Option<()> {
+        let arguments = ["ls-remote", "--symref", "--end-of-options", address];
+        let listed = git.for_remote().line(&arguments).ok()?;
+        let refs = listed_refs(listed.as_bytes());
+        let first = |prefix: &str| {
+            refs.keys()
+                .map(String::as_str)
+                .find(|it| it.starts_with(prefix))
+        };
+        for prefix in prefixes.iter().filter(|it| first(it).is_none()) {
+            let tags = prefix.replacen(BRANCHES, TAGS, 1);
+            let advice = first(&tags).map(|_| format!("; {tags:?} would match a tag"));
+            warnings.push(format!(
+                "no ref begins with {prefix:?} today{}",
+                advice.unwrap_or_default()
+            ));
+        }
+        let default = listed
+            .lines()
+            .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
+        let is_covered = |name: &&str| prefixes.iter().any(|it| name.starts_with(it));
+        let own = default
+            .filter(is_covered)
+            .or_else(|| prefixes.iter().find_map(|it| first(it)));
+        let Some(branch) = own.or(default).filter(|_| !self.patterns.is_empty()) else {
+            return Some(());
+        };
+        let head = hex::encode(refs.get(branch)?);
+        let files = git
+            .run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head])
+            .ok()?;
+        let files = String::from_utf8_lossy(&files);
+        warnings.extend(self.unmatched_patterns(&files, branch));
+        Some(())
+    }
+
+    /// `files` has a zero byte after each path.
+    fn unmatched_patterns(&self, files: &str, branch: &str) -> Vec<String> {
+        let fold = |text: &str| {
+            if self.ignores_case {
+                text.to_lowercase()
+            } else {
+                text.to_owned()
+            }
+        };
+        let files = fold(files);
+        let matches = |pattern: &str| {
+            let texts = [format!("{pattern}/**"), pattern.to_owned()];
+            let mut patterns = texts.iter().filter_map(|it| Pattern::new(&fold(it)).ok());
+            patterns.any(|it| files.split_terminator('\0').any(|file| it.matches(file)))
+        };
+        let patterns = self.patterns.iter().map(|it| plain_pattern(it));
+        let warn = |pattern: &str| {
+            let anywhere = format!("**/{pattern}");
+            let advice =
+                matches(&anywhere).then(|| format!("; {anywhere:?} would match in every folder"));
+            format!(
+                "{pattern:?} matches no file on {branch} today{}",
+                advice.unwrap_or_default()
+            )
+        };
+        patterns.filter(|it| !matches(it)).map(warn).collect()
+    }
+}
+
+impl Client {
+    /// Reports what matches nothing today. Says nothing about a repository whose address this client does not know.
+    pub(crate) fn warn_of_unmatched(
+        &self,
+        rules: &InForce,
+        definitions: impl IntoIterator<Item = Definition>,
+    ) {
+        for mut definition in definitions {
+            let Ok(name) = rules.named_repository(&definition.repository) else {
+                let (name, repository) = (definition.name, definition.repository);
+                self.reporter().notice(format!(
+                    "warning: {name}: no gate has a repository {repository:?} today"
+                ));
+                continue;
+            };
+            let added = rules
+                .repositories
+                .iter()
+                .find(|it| it.name.as_str() == name);
+            let Some(address) = self
+                .config()
+                .address_of(&name)
+                .or(added.map(|it| it.url.as_str()))
+            else {
+                continue;
+            };
+            definition.repository = name;
+            let (folder, address) = match Path::new(address).is_dir() {
+                true => (address, "."),
+                false => (".", address),
+            };
+            let git = Git::in_folder(Path::new(folder)).within(LOOKUP_TIMEOUT);
+            for text in definition.warnings(&git, address) {
+                self.reporter().notice(format!("warning: {text}"));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::git::ObjectFormat;
+
+    /// A repository with the branch `main`, the tag `v1` and the file `src/Pay/a.sql`.
+    pub(crate) fn repository(folder: &Path) -> Git {
+        let git = Git::init(folder, ObjectFormat::Sha1).expect("a repository");
+        std::fs::create_dir_all(folder.join("src/Pay")).expect("a folder");
+        std::fs::write(folder.join("src/Pay/a.sql"), "a").expect("a file");
+        for line in [
+            "checkout -b main",
+            "add .",
+            "-c user.name=a -c user.email=a@b commit -m a",
+            "tag v1",
+        ] {
+            git.run(&Vec::from_iter(line.split(' '))).expect(line);
+        }
+        git
+    }
+
+    #[test]
+    fn names_what_matches_nothing_and_what_would_match() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let git = repository(folder.path());
+        let mut definition = Definition {
+            repository: "demo".to_owned(),
+            name: "x".to_owned(),
+            prefixes: ["main", "v", "refs/tags/"].map(str::to_owned).to_vec(),
+            patterns: ["./src/", "*.sql", "src/pay"].map(str::to_owned).to_vec(),
+            ignores_case: false,
+        };
+        let expected = [
+            r#"x: no ref begins with "refs/heads/v" today; "refs/tags/v" would match a tag"#,
+            r#"x: "*.sql" matches no file on refs/heads/main today; "**/*.sql" would match in every folder"#,
+            r#"x: "src/pay" matches no file on refs/heads/main today"#,
+        ];
+        assert_eq!(definition.warnings(&git, "."), expected);
+        definition.ignores_case = true;
+        assert_eq!(definition.warnings(&git, "."), expected[..2]);
+        assert!(definition.warnings(&git, "./none")[0].contains("cannot tell"));
+    }
+}

@@ -1,0 +1,277 @@
+//! The default defining paths of a check: the scripts that its commands name, and the settings of their programs.
+//!
+//! A manifest is listed if it can switch tests off, run a program or name a source of packages. Lock files and
+//! requirements files are not listed, so an update of these alone lands without persons.
+
+use std::collections::BTreeSet;
+
+use redlatch_link::spelling::{pattern_flaw, plain_pattern};
+use redlatch_types::limits::CHECK_LISTED_MAX;
+use redlatch_types::records::{Text, path_matcher};
+
+use super::test_paths::usual_test_paths;
+
+/// Programs, and the files that define what they do. Each file counts in every folder.
+const SETTINGS: [(&str, &str); 11] = [
+    ("make gmake", "Makefile GNUmakefile *.mk"),
+    // An installer does not tell which of the test tools a script starts later.
+    (
+        "pytest py.test tox nox pip uv uvx poetry",
+        "conftest.py *pytest.ini *pytest.toml pyproject.toml setup.cfg tox.ini tox.toml noxfile.py",
+    ),
+    // Python imports the first at its start, and pytest loads the plugins that the second names.
+    (
+        "pytest py.test unittest tox nox pip uv uvx poetry",
+        "sitecustomize.py entry_points.txt",
+    ),
+    (
+        "tox nox pip uv uvx poetry",
+        "setup.py uv.toml poetry.toml .python-version",
+    ),
+    (
+        "npm npx pnpm yarn corepack",
+        ".npmrc .yarnrc* .yarn/releases .yarn/plugins .pnpmfile.* pnpm-workspace.yaml",
+    ),
+    (
+        "npm npx pnpm yarn jest vitest mocha",
+        "package.json jest.config.* jest.setup.* vitest.*.* vite.config.* .mocharc* mocha.opts",
+    ),
+    // With `test = false` or `default-members`, a Cargo.toml switches tests off.
+    ("cargo", "Cargo.toml .cargo nextest.toml rust-toolchain*"),
+    // A new go.mod takes its folder out of `./...`.
+    ("go gotestsum", "go.mod go.work"),
+    ("mvn mvnw", "pom.xml .mvn mvnw"),
+    (
+        "gradle gradlew",
+        "*.gradle *.gradle.kts gradle.properties gradlew gradle/wrapper buildSrc build-logic",
+    ),
+    ("mvn mvnw gradle gradlew", "junit-platform.properties"),
+];
+/// Where a setup installs. A commit could bring its own programs in these folders.
+const INSTALLED: [&str; 2] = ["**/.venv", "**/node_modules"];
+/// Words before a script.
+const INTERPRETERS: &str = "sh bash dash zsh . source python node run exec";
+/// Modules for which `python -m` would take a file of the commit, if it had one of that name.
+const MODULES: &str = "pip venv pytest unittest tox nox";
+/// Options before a file of settings.
+const FILE_OPTIONS: &str = "-c -f -s --config --config-file --file --settings";
+const SETTINGS_ENDINGS: &str = "ini toml cfg json xml yml yaml mk mak js cjs mjs ts mts";
+
+/// The usual files that define what a command checks: the scripts that it names, and the settings of its programs.
+pub fn usual_paths(command: &str) -> Vec<String> {
+    of_commands(command, "")
+}
+
+/// Like [`usual_paths`], for a check with this setup, which may be empty.
+pub(super) fn of_commands(command: &str, setup: &str) -> Vec<String> {
+    let mut settings = BTreeSet::new();
+    if !setup.is_empty() {
+        settings.extend(INSTALLED.map(str::to_owned));
+    }
+    for word in words(command).chain(words(setup)) {
+        let known = SETTINGS
+            .iter()
+            .filter(|(programs, _)| lists(programs, program(word)));
+        settings.extend(
+            known
+                .flat_map(|(_, files)| files.split(' '))
+                .map(|it| format!("**/{it}")),
+        );
+    }
+    let is_listed = matcher(&settings);
+    let named = [command, setup].into_iter().flat_map(named_files);
+    let mut named = BTreeSet::from_iter(named.filter(|it| !is_listed(it)));
+    if settings.len() + named.len() > CHECK_LISTED_MAX {
+        // Fewer patterns must cover the same files. If they are still too many, the check is refused.
+        let widen = |it: &String| match it.rsplit_once('/') {
+            _ if ending(it) == "sh" => "**/*.sh".to_owned(),
+            Some((folder, _)) if folder != "**" => folder.to_owned(),
+            _ => it.clone(),
+        };
+        named = named.iter().map(widen).collect();
+    }
+    settings.extend(named);
+    Vec::from_iter(settings)
+}
+
+/// The defaults that the typed patterns do not cover in every folder.
+pub(super) fn dropped(mut defaults: Vec<String>, typed: &[String]) -> Vec<String> {
+    let is_covered = matcher(typed);
+    defaults.retain(|it| !is_covered(it) || !is_covered(it.trim_start_matches("**/")));
+    defaults
+}
+
+fn matcher<'a>(patterns: impl IntoIterator<Item = &'a String>) -> Box<dyn Fn(&str) -> bool> {
+    let texts = patterns
+        .into_iter()
+        .map(|it| Text::lossy(plain_pattern(it)));
+    Box::new(path_matcher(&Vec::from_iter(texts)))
+}
+
+/// Patterns of the scripts and the files of settings that a command names. Operands such as `./tests` define nothing.
+fn named_files(command: &str) -> Vec<String> {
+    let (is_test, mut files) = (matcher(&usual_test_paths()), Vec::new());
+    for simple in command.split([';', '&', '|', '(', ')']) {
+        let (mut previous, mut tool) = ("", None);
+        for word in words(simple) {
+            let name = word.rsplit('/').next().unwrap_or(word);
+            let is_path = word.contains(['/', '.']) && !word.starts_with('-');
+            let is_interpreted = lists(INTERPRETERS, program(previous)) && !is_test(name);
+            let is_script = ending(word) == "sh"
+                || word.starts_with("./")
+                    && tool.is_none()
+                    && !lists("cd python node", program(previous))
+                || is_path && (previous.is_empty() && word.contains('/') || is_interpreted);
+            let is_settings = lists(FILE_OPTIONS, previous)
+                && (lists(SETTINGS_ENDINGS, ending(word))
+                    || tool == Some("make") && previous == "-f");
+            if previous == "-m" && lists(MODULES, word) {
+                files.extend([word.to_owned(), format!("{word}.py")]);
+            } else if is_script || is_settings {
+                let environment = word.split_once("/bin/").filter(|it| it.0.contains("env"));
+                files.push(environment.map_or(word, |it| it.0).to_owned());
+            }
+            let is_tool = SETTINGS.iter().any(|it| lists(it.0, program(word)));
+            (previous, tool) = (word, tool.or(is_tool.then(|| program(word))));
+        }
+    }
+    let changes_folder = words(command).any(|it| lists("cd pushd -C", it));
+    let patterns = files.iter().map(|it| match plain_pattern(it) {
+        path if changes_folder && !path.starts_with('/') => {
+            format!("**/{}", path.trim_start_matches("../"))
+        }
+        path => path.to_owned(),
+    });
+    patterns
+        .filter(|it| pattern_flaw(it).is_none() && !it.contains(['$', ':']))
+        .collect()
+}
+
+fn words(command: &str) -> impl Iterator<Item = &str> {
+    let words = command.split(|it: char| it.is_whitespace() || ";&|()'\"`=".contains(it));
+    words.filter(|it| !it.is_empty())
+}
+
+/// The name of a program, without its folder and its version: `pip` for `.venv/bin/pip3.12`.
+fn program(word: &str) -> &str {
+    let name = word.rsplit('/').next().unwrap_or(word);
+    match name.trim_end_matches(|it: char| it.is_ascii_digit() || it == '.') {
+        "" => name,
+        plain => plain,
+    }
+}
+
+fn ending(path: &str) -> &str {
+    path.rsplit_once('.').map_or("", |it| it.1)
+}
+
+fn lists(list: &str, word: &str) -> bool {
+    list.split(' ').any(|it| it == word)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_the_scripts_of_a_command_and_not_its_operands() {
+        assert_eq!(usual_paths("./ci/run && sh test.sh"), ["ci/run", "test.sh"]);
+        assert_eq!(usual_paths("cd web && ../ci/run"), ["**/ci/run"]);
+        assert_eq!(
+            usual_paths("python3 ci/all.py; node ./a.test.js"),
+            ["ci/all.py"]
+        );
+        assert_eq!(
+            usual_paths("go test ./... ./pkg"),
+            ["**/go.mod", "**/go.work"]
+        );
+        assert_eq!(usual_paths("ls; /bin/true; curl http://a/b.sh"), [""; 0]);
+    }
+
+    #[test]
+    fn covers_what_defines_a_check_in_every_folder() {
+        // The command, the setup, what needs persons, and what does not.
+        for (command, setup, defining, free) in [
+            (
+                "make -f ci/Rules test",
+                "",
+                "makefile a/b/Makefile a/x.mk ci/Rules",
+                "a.c .venv/x",
+            ),
+            (
+                "venv/bin/pytest -c ci/a.ini ./tests",
+                "",
+                "a/conftest.py a/pyproject.toml .pytest.ini ci/a.ini venv/lib/x",
+                "tests/test_a.py docs/pytest.md",
+            ),
+            (
+                "python3 -m unittest discover -s tests",
+                "",
+                "unittest.py unittest/__main__.py",
+                "tests/test_a.py",
+            ),
+            (
+                "ls",
+                "python3 -m pip install -r ./requirements.txt",
+                "pip.py a/setup.py .venv/bin/python a/node_modules/b/c",
+                "requirements.txt",
+            ),
+            (
+                "tox",
+                "uv sync && poetry install && ./ci/deps",
+                "a/tox.ini uv.toml poetry.toml ci/deps",
+                "uv.lock poetry.lock",
+            ),
+            (
+                "sh -c 'yarn test'",
+                "pnpm install",
+                "a/package.json a/.npmrc .yarnrc.yml a/jest.config.ts a/vitest.config.mts a/.mocharc.yml",
+                "yarn.lock pnpm-lock.yaml package-lock.json .yarn/cache/a.zip",
+            ),
+            ("npx jest --config=ci/jest.js", "", "ci/jest.js", "src/a.js"),
+            (
+                "cargo test",
+                "",
+                "a/Cargo.toml a/.cargo/config.toml .config/nextest.toml",
+                "Cargo.lock",
+            ),
+            ("go test ./...", "", "a/go.mod go.work", "go.sum a/a.go"),
+            (
+                "./mvnw verify",
+                "",
+                "mvnw a/pom.xml .mvn/maven.config",
+                "a/A.java",
+            ),
+            (
+                "./gradlew check",
+                "",
+                "gradlew a/build.gradle.kts gradle/wrapper/a.jar",
+                "gradle.lockfile",
+            ),
+        ] {
+            let is_defining = matcher(&of_commands(command, setup));
+            for path in defining.split(' ') {
+                assert!(is_defining(path), "{command}: {path}");
+            }
+            for path in free.split(' ') {
+                assert!(!is_defining(path), "{command}: {path}");
+            }
+        }
+    }
+
+    #[test]
+    fn all_programs_and_many_scripts_fit_into_a_check() {
+        let programs = SETTINGS.map(|it| it.0).join(" ");
+        let scripts = Vec::from_iter((0..40).map(|it| format!("sh {it}.sh; ci/{it}")));
+        let paths = of_commands(&scripts.join(";"), &programs);
+        assert!(paths.len() <= CHECK_LISTED_MAX, "{paths:?}");
+        assert!(["39.sh", "ci/39"].into_iter().all(matcher(&paths)));
+    }
+
+    #[test]
+    fn a_default_is_dropped_unless_it_is_covered_in_every_folder() {
+        let typed = ["Makefile", "**/*.mk", "./ci/"].map(str::to_owned);
+        let dropped = dropped(usual_paths("make && ci/run"), &typed);
+        assert_eq!(dropped, ["**/GNUmakefile", "**/Makefile"]);
+    }
+}
