@@ -168,6 +168,20 @@ impl BriefFile {
         file
     }
 
+    /// Refuses a branch or pattern that can never match.
+    pub(super) fn check_spelling(&self) -> Result<(), Failure> {
+        self.steps
+            .iter()
+            .zip(1..)
+            .try_for_each(|(step, number): (_, u64)| {
+                form::check_spelling(
+                    step.land.as_deref(),
+                    step.paths.as_deref().unwrap_or_default(),
+                )
+                .map_err(|it| usage(&format!("step {number}: {}", it.text)))
+            })
+    }
+
     /// Whether a step has work, a panel or a deadline.
     pub(super) fn has_terms(&self) -> bool {
         self.steps

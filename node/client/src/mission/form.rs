@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use redlatch_gate::push::BRANCHES;
+use redlatch_link::spelling::{pattern_flaw, ref_name_flaw};
 use redlatch_link::text::pasted_id;
 use redlatch_link::transport::HttpService;
 use redlatch_types::records::ContractV1;
@@ -22,6 +23,14 @@ pub(super) fn check_landing(reference: &str) -> Result<(), Failure> {
     }
     let text = format!("no gate lands on {}", escape::value(reference));
     Err(usage(&text).hint("name one branch, such as main or refs/heads/main"))
+}
+
+/// Refuses a typed branch or pattern of a new step that can never match. A proposed step stays as it is.
+pub(super) fn check_spelling(land: Option<&str>, paths: &[String]) -> Result<(), Failure> {
+    let of_land = land.and_then(|it| Some(format!("land: {}", ref_name_flaw(it.trim())?)));
+    let of_path = |it: &String| Some(format!("paths: {}", pattern_flaw(it.trim())?));
+    let flaw = of_land.or_else(|| paths.iter().find_map(of_path));
+    flaw.map_or(Ok(()), |it| Err(usage(&it)))
 }
 
 /// Refuses a readback that cannot give the expected value, or that would give `absent` for a name that means something
@@ -112,4 +121,21 @@ fn is_like_an_address(path: &str) -> bool {
     first.starts_with("www.")
         || first.parse::<Ipv4Addr>().is_ok()
         || !rest.is_empty() && (is_domain || is_known)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_a_new_step_whose_branch_or_paths_can_never_match() {
+        let fault = |land, path: &str| {
+            check_spelling(Some(land), &[path.to_owned()])
+                .err()
+                .map(|it| it.text)
+        };
+        assert_eq!(fault("main", "./src/"), None);
+        assert!(fault("origin/main", "src").is_some_and(|it| it.ends_with("write \"main\"")));
+        assert!(fault("main", "src\\a").is_some_and(|it| it.ends_with("write \"src/a\"")));
+    }
 }

@@ -38,6 +38,7 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
             join(&whole.workers)
         ))
     })?;
+    super::form::check_spelling(None, &asked.paths)?;
     let part = WorkTermsV1 {
         workers: vec![worker.clone()],
         paths: patterns(&asked.paths)?,

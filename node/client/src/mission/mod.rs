@@ -286,6 +286,7 @@ fn unforeseen(
         places: rules.repositories_among(&signer.subject.scopes),
     };
     let contract = asked.contract.contract(StepPhase::Work, &caller)?;
+    form::check_spelling(asked.contract.land.as_deref(), &[])?;
     let (place, places) = (&contract.place, &state.scope.places);
     if !places.contains(place) {
         let (id, places) = (mission.id(), hints::join(places));

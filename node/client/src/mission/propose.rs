@@ -26,6 +26,7 @@ use super::{Attempt, accepted, changed, limits};
 use crate::answer::MissionChanged;
 use crate::client::Client;
 use crate::client::request::Content;
+use crate::client::unmatched::Definition;
 use crate::failure::{Failure, usage};
 use crate::follow_up::{Answered, FollowUp};
 use crate::in_force::InForce;
@@ -126,9 +127,11 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
     let proposed = match &attempt.first {
         Some(first) => first.clone(),
         None => {
+            file.check_spelling()?;
             check_readiness(&readiness, brief.budget)?;
             check_parties(&brief, &rules, client.reporter())?;
             warn_about_costs(&brief, client.reporter());
+            client.warn_of_unmatched(&rules, brief.steps.iter().filter_map(definition));
             draft(&attempt, &brief).await?
         }
     };
@@ -200,6 +203,21 @@ async fn completed(
     };
     let proposed = fetch_brief(client, mission).await?;
     file.brief(&caller, Defaults::Proposed(&proposed.steps))
+}
+
+/// The paths that the work of a step may change. `None` if it may change all.
+fn definition(step: &ContractV1) -> Option<Definition> {
+    let paths = &step.terms.work_optional.as_ref()?.paths;
+    paths
+        .iter()
+        .all(|it| it.as_str() != "**")
+        .then(|| Definition {
+            repository: step.place.to_string(),
+            name: "paths".to_owned(),
+            prefixes: vec![step.target.to_string()],
+            patterns: paths.iter().map(ToString::to_string).collect(),
+            ignores_case: false,
+        })
 }
 
 /// Warns if a step would stall before its first attempt.

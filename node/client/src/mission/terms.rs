@@ -3,6 +3,7 @@
 //! Workers and reviewers only announce their role, capabilities and hosts. So the defaults permit nothing until a person
 //! has read and confirmed them.
 
+use redlatch_link::spelling::plain_pattern;
 use redlatch_proto::v1;
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
@@ -211,11 +212,11 @@ fn subjects(key: &str, values: &[String]) -> Result<Vec<SubjectId>, Failure> {
     values.iter().map(|it| name(key, it)).collect()
 }
 
-/// Patterns of paths. A folder may end with a slash.
+/// Patterns of paths. A path may begin with `./`, and a folder may end with a slash.
 pub(super) fn patterns(paths: &[String]) -> Result<Vec<Text>, Failure> {
     paths
         .iter()
-        .map(|it| text("paths", it.trim_end_matches('/')))
+        .map(|it| text("paths", plain_pattern(it)))
         .collect()
 }
 

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use redlatch_link::config::{self, ConfigError, Sources};
+use redlatch_link::spelling::{file_pattern_flaw, ref_name_flaw};
 use redlatch_types::records::{GitRef, ReleaseGateV1, ReleaseTermsV1};
 use redlatch_types::{Name, Refusal, SubjectId};
 use serde::Deserialize;
@@ -95,6 +96,21 @@ fn chosen(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name,
     }
 }
 
+/// Says why a path of a brief names no file. Only its last part is a pattern, and that matches no hidden file.
+fn file_flaw(path: &str) -> Option<String> {
+    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let cause = if folder.contains(['*', '?']) {
+        "only its last part can have wildcards: list each folder"
+    } else if name.is_empty() {
+        "it names a folder: add * for the files in it"
+    } else if name.starts_with('.') {
+        "a release has no hidden files: rename the file in the build"
+    } else {
+        return file_pattern_flaw(path);
+    };
+    file_pattern_flaw(path).or_else(|| Some(format!("{path:?} matches nothing, because {cause}")))
+}
+
 impl Brief {
     pub(super) fn read(path: &Path) -> Result<Brief, Failure> {
         let brief: Brief =
@@ -124,8 +140,18 @@ impl Brief {
                 Err(usage(&format!("{}: {key} is missing", path.display())).hint(GUIDE))
             }
             None if brief.deadline == Some(0) => Err(usage("deadline must be at least 1 second")),
-            None => Ok(brief),
+            None => brief.check_files().map(|()| brief),
         }
+    }
+
+    /// Refuses before the build a pattern that no file can match after it.
+    fn check_files(&self) -> Result<(), Failure> {
+        let artifacts = self.artifacts.iter().map(|it| ("artifacts", it));
+        let others = [("sbom", &self.sbom), ("rollback_plan", &self.rollback_plan)];
+        let flaw = artifacts
+            .chain(others)
+            .find_map(|(key, it)| Some(format!("{key}: {}", file_flaw(it)?)));
+        flaw.map_or(Ok(()), |it| Err(usage(&it).hint(GUIDE)))
     }
 
     pub(super) fn name(&self) -> Result<Name, Failure> {
@@ -172,6 +198,13 @@ impl Brief {
 
     /// The terms, with the organism's present parties as defaults.
     async fn terms(&self, client: &Client, rules: &InForce) -> Result<ReleaseTermsV1, Failure> {
+        if let Some(flaw) = self
+            .branch
+            .as_deref()
+            .and_then(|it| ref_name_flaw(it.trim()))
+        {
+            return Err(usage(&format!("branch: {flaw}")));
+        }
         let repository = chosen(
             "repository",
             self.repository.as_deref(),
@@ -270,5 +303,39 @@ impl Brief {
         );
         Err(Failure::of_refusal(Refusal::NotMeasured, text)
             .hint("persons ratify a brief: redlatch propose evidence --release FILE"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_a_pattern_that_no_file_can_match_before_the_build() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let read = |artifact: &str| {
+            let (file, rest) = (
+                folder.path().join("a.toml"),
+                "sbom = 's'\nrollback_plan = 'r'\n[[gates]]",
+            );
+            std::fs::write(
+                &file,
+                format!("name = 'a'\nartifacts = ['{artifact}']\n{rest}"),
+            )
+            .expect("written");
+            Brief::read(&file).map(drop).map_err(|it| it.text)
+        };
+        assert_eq!(read("../dist/*.whl"), Ok(()));
+        for (artifact, cause) in [
+            ("dist/*.{whl,gz}", "braces"),
+            ("**/*.whl", "last part"),
+            ("dist/", "a folder"),
+            (".a", "hidden"),
+        ] {
+            assert!(
+                read(artifact).is_err_and(|it| it.contains(cause)),
+                "{artifact}"
+            );
+        }
     }
 }
