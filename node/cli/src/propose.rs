@@ -483,8 +483,8 @@ struct NamedCheck {
     /// A runner whose receipts count; may be repeated. Default: all runners of the repository.
     #[arg(long = "runner", value_name = "NAME")]
     runners: Vec<String>,
-    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Default: the
-    /// scripts in the command, and the usual settings of make, pytest, npm and cargo.
+    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Replaces
+    /// the default: the scripts in command and setup, and the usual settings of their programs in every folder.
     #[arg(long = "path", value_name = "PATTERN")]
     paths: Vec<String>,
     /// The command that installs the dependencies, such as "npm ci". It runs before the check, with the network.
