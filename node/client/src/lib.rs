@@ -61,6 +61,7 @@ pub mod secret;
 pub mod snapshot;
 pub mod status;
 pub mod tail;
+pub mod trial;
 pub mod trust_policy;
 
 pub use client::{Client, request};

@@ -3,6 +3,7 @@
 //! The modules have the jobs about evidence: `measure` counts cases, `release` checks a candidate, and `review` fetches what
 //! a reviewer judges outside a run.
 
+mod base;
 mod measure;
 mod release;
 mod review;
@@ -16,10 +17,12 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    CheckJobV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, Text,
+    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
 
+pub(crate) use base::BASE_FAILS;
+pub use base::RecentResults;
 pub use measure::Measurer;
 pub use redlatch_journal::evidence::EvidenceJob;
 pub use release::ProvenRelease;
@@ -48,6 +51,8 @@ pub struct ProvenJob {
     address: String,
     /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
     pub cached_commit: Option<Bytes>,
+    /// What the runner knows about the job's base.
+    pub recent: RecentResults,
 }
 
 impl ProvenJob {
@@ -61,6 +66,34 @@ impl ProvenJob {
             &check.command,
             check.time_limit_seconds,
         )
+    }
+
+    /// A clone for a commit. The protected head of the base's branch may fill the cache of the setup.
+    fn workspace<'a>(
+        &self,
+        sandbox: &'a dyn Sandbox,
+        attest: &'a Attest,
+        protected_head: Option<Bytes>,
+    ) -> Result<Workspace<'a>, Failure> {
+        let mut workspace = Workspace::fetch(sandbox, attest)?;
+        let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
+        workspace.terms = self.job.check.terms.clone();
+        workspace.setup_cache = protected_head.map(|it| (owner, it));
+        Ok(workspace)
+    }
+
+    /// The job's branch, or the one that a new branch has left.
+    fn base_branch(&self) -> GitRef {
+        let CheckRequestV1 {
+            land,
+            base_optional,
+            ..
+        } = &self.job.request;
+        let left = base_optional.as_ref().map(|it| &it.reference);
+        GitRef {
+            reference: left.unwrap_or(&land.resource.reference).clone(),
+            ..land.resource.clone()
+        }
     }
 
     /// Runs the check. Returns the unsigned receipt, and the log.
@@ -88,6 +121,9 @@ impl ProvenJob {
             false => Cache::None,
         };
         let (mut receipt, log) = workspace.run(None, obstacle, cache).await?;
+        self.recent
+            .compare_with_base(&self.job, workspace, cache, &mut receipt)
+            .await?;
         let redefining = check.first_defining(paths.iter().map(String::as_str));
         receipt.check_optional = Some(CheckedV1 {
             definition_digest: check.digest(),
@@ -145,8 +181,8 @@ impl ProvenJob {
         sandbox: &dyn Sandbox,
     ) -> Result<GateVerdict, Failure> {
         let attest = self.attest(landed);
-        let workspace = Workspace::fetch(sandbox, &attest)?;
         let head = Bytes(hex::decode(landed).unwrap_or_default());
+        let workspace = self.workspace(sandbox, &attest, Some(head.clone()))?;
         let cache = match workspace.may_reuse(self.cached_commit.as_ref(), &head) {
             true => Cache::Fill(self.cache_key()),
             false => Cache::Replace(self.cache_key()),
@@ -200,6 +236,7 @@ impl Client {
             job: *job,
             request_id: origin.event_id,
             cached_commit: None,
+            recent: RecentResults::default(),
         })
     }
 
@@ -226,6 +263,14 @@ impl Client {
         Ok((proven.landed_commit()? == Some(hex::encode(&head.0))).then_some(head))
     }
 
+    /// The base of a job with a setup, if a landing has made it the head of a protected branch.
+    async fn protected_base(&self, proven: &ProvenJob) -> Option<Bytes> {
+        proven.job.check.terms.setup_optional.as_ref()?;
+        let client = self.for_call().await.ok()?;
+        let head = client.protected_head(&proven.base_branch()).await.ok()?;
+        head.filter(|it| it == proven.job.request.base_commit())
+    }
+
     /// Runs a named check, pushes its log and its receipt, and reports the result, whether it has passed or not.
     ///
     /// # Errors
@@ -236,7 +281,7 @@ impl Client {
         sandbox: &dyn Sandbox,
     ) -> Result<GateVerdict, Failure> {
         let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
-        let workspace = Workspace::fetch(sandbox, &attest)?;
+        let workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
         let (receipt, log) = proven.run(&workspace).await?;
         let verdict = receipt.verdict_and_findings.verdict;
         let deliver = async || {

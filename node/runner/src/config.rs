@@ -174,8 +174,14 @@ impl Default for Listen {
 pub struct SandboxConfig {
     /// Folders and files that a command can read, besides the system's programs.
     pub toolchains: Vec<PathBuf>,
+    /// Folders and files in the toolchains that a command cannot read, such as an installed copy of the project.
+    pub hidden: Vec<PathBuf>,
     /// Whether a command has the host's network. Otherwise it has only a loopback interface of its own.
     pub network: bool,
+    /// Whether the setup of a check has the host's network, also if the check has not.
+    pub setup_network: bool,
+    /// Size of all cached results of setups on the disk, in bytes.
+    pub setup_cache_bytes_max: u64,
     /// Whether a check begins with the home folder that it has left on a landed commit.
     pub cache: bool,
     /// Memory of all processes of a command, in bytes.
@@ -194,7 +200,10 @@ impl Default for SandboxConfig {
     fn default() -> SandboxConfig {
         SandboxConfig {
             toolchains: Vec::new(),
+            hidden: Vec::new(),
             network: false,
+            setup_network: false,
+            setup_cache_bytes_max: 16 << 30,
             cache: false,
             memory_bytes_max: 8 << 30,
             disk_bytes_max: 4 << 30,
@@ -219,6 +228,7 @@ mod tests {
         let config: RunnerConfig = load(&Sources::none().file(sample)).expect("valid");
         let limits = SandboxConfig {
             toolchains: Vec::new(),
+            setup_network: false,
             cache: false,
             environment: BTreeMap::new(),
             ..config.sandbox

@@ -104,7 +104,7 @@ impl Service for Runner {
                 ExitCode::Usage,
                 format!("checks cannot be isolated: {reason}"),
             )
-            .hint("install bubblewrap 0.8 or later, and allow user namespaces"));
+            .hint(Isolation::remedy()));
         }
         Ok(Files {
             genesis,

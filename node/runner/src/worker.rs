@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_client::runner::{EvidenceJob, ProvenJob};
+use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_link::world::{self, Monotonic};
@@ -24,6 +24,8 @@ const FILL_INTERVAL: Duration = Duration::from_secs(2);
 const CACHES_MAX: usize = 16;
 /// How long a job may take besides its command. After that another runner gets it.
 const OVERHEAD_MAX: Duration = Duration::from_secs(10 * 60);
+/// Most commands of one job, each with the whole time limit: two runs, and two setups for each.
+const COMMANDS_MAX: u64 = 6;
 /// The files of a release may take longer: a second for this many bytes.
 const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
@@ -35,6 +37,7 @@ pub struct ClientWorker {
     measuring: Measuring,
     /// The last passed job for each cache, the latest one last. Its commit may land.
     passed: Mutex<Vec<Passed>>,
+    recent: RecentResults,
     busy: AtomicUsize,
 }
 
@@ -70,6 +73,7 @@ impl ClientWorker {
             config,
             measuring,
             passed: Mutex::default(),
+            recent: RecentResults::default(),
             busy: AtomicUsize::new(0),
         }
     }
@@ -102,6 +106,7 @@ impl ClientWorker {
         let begun = Monotonic::now();
         let mut proven = self.client.proven_job(key).await?;
         proven.cached_commit = Self::cached_commit(&self.passed(), proven.cache_key());
+        proven.recent = self.recent.clone();
         let check = &proven.job.check;
         let verdict = within(
             check.time_limit_seconds,
@@ -191,7 +196,7 @@ async fn within<T>(
     job: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     let ended = world::timeout(
-        Duration::from_secs(seconds).saturating_add(OVERHEAD_MAX),
+        Duration::from_secs(seconds.saturating_mul(COMMANDS_MAX)).saturating_add(OVERHEAD_MAX),
         job,
     )
     .await;

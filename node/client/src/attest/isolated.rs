@@ -1,5 +1,6 @@
 //! Runs a command in the sandbox of a runner service, and stores its log in the gated repository.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -7,11 +8,14 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use redlatch_gate::push::{EVIDENCE, LOGS};
 use redlatch_link::world;
-use redlatch_types::records::{BlockScopeV1, BlockV1, GateReceiptV1, Text, candidate_digest};
+use redlatch_types::records::{
+    BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, Text, candidate_digest,
+};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use tempfile::TempDir;
 
 use super::history::History;
+use super::setup::{Setup, SetupEnd, Setups};
 use super::{Attest, CommandEnd, Run, checkout, failed, findings, lacks, receipt, source};
 use crate::clone::Remote;
 use crate::failure::{Failure, usage};
@@ -34,6 +38,11 @@ pub trait Sandbox: Send + Sync {
 
     /// Runs a command to its end. Dropping the future ends all its processes.
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>>;
+
+    /// The part that runs setups. Without it, a check with a setup fails.
+    fn setups(&self) -> Option<&dyn Setups> {
+        None
+    }
 }
 
 /// A command, and its checkout.
@@ -95,6 +104,10 @@ pub(crate) struct Workspace<'a> {
     unfetched: Option<String>,
     /// The release that the command checks.
     pub(crate) artifacts: Option<Artifacts>,
+    /// What the command needs besides the files of the commit.
+    pub(crate) terms: CheckTermsV1,
+    /// The owner of the setup's cache, and the protected head that may fill it. Without them each run has its own setup.
+    pub(crate) setup_cache: Option<(Digest, Bytes)>,
     pub(crate) folder: TempDir,
 }
 
@@ -137,8 +150,20 @@ impl<'a> Workspace<'a> {
             commit: (id, format),
             unfetched: unfetched.map(|it| it.text),
             artifacts: None,
+            terms: CheckTermsV1::default(),
+            setup_cache: None,
             folder,
         })
+    }
+
+    /// The clone.
+    pub(crate) fn git(&self) -> &Git {
+        &self.git
+    }
+
+    /// The commit.
+    pub(crate) fn commit(&self) -> &ObjectId {
+        &self.commit.0
     }
 
     /// The paths in which the commit differs from another one, or from the empty tree.
@@ -227,7 +252,7 @@ impl<'a> Workspace<'a> {
             .collect())
     }
 
-    async fn list(&self, arguments: &[&str]) -> Result<String, Failure> {
+    pub(crate) async fn list(&self, arguments: &[&str]) -> Result<String, Failure> {
         if let Some(reason) = &self.unfetched {
             return Err(usage(reason));
         }
@@ -241,9 +266,8 @@ impl<'a> Workspace<'a> {
         }
     }
 
-    /// Checks out the commit, if it contains `landed` and is not too large.
-    async fn check_out(&self, landed: Option<&Bytes>) -> Result<(), Failure> {
-        let (id, format) = &self.commit;
+    /// Checks out a commit in place of the previous one, if it contains `landed` and is not too large.
+    async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<(), Failure> {
         let listed = self
             .list(&["ls-tree", "-r", "-z", "-l", &id.to_string()])
             .await?;
@@ -260,7 +284,60 @@ impl<'a> Workspace<'a> {
                 "the files of the commit have {bytes} bytes, but the limit is {limit}"
             )));
         }
-        checkout::check_out(&self.git, id, *format)
+        empty(self.git.folder()).map_err(|error| failed("empty the checkout", &error))?;
+        checkout::check_out(&self.git, id, self.commit.1)
+    }
+
+    async fn setup_of(&self, id: &ObjectId) -> Result<Option<Setup>, Failure> {
+        let owner = self
+            .setup_cache
+            .as_ref()
+            .map_or(Digest::ZERO, |(it, _)| *it);
+        let listing = self.list(&["ls-tree", "-r", "-z", &id.to_string()]).await?;
+        Ok(Setup::of(&self.terms, owner, &listing))
+    }
+
+    /// The setup of a commit, if the check has one. If the protected head has the same dependency files, that head fills
+    /// the cache first.
+    async fn prepare_setup(&self, id: &ObjectId) -> Result<Option<(&dyn Setups, Setup)>, Failure> {
+        if self.terms.setup_optional.is_none() {
+            return Ok(None);
+        }
+        let (Some(setups), Some(mut setup)) = (self.sandbox.setups(), self.setup_of(id).await?)
+        else {
+            return Err(usage("this sandbox runs no setup"));
+        };
+        if let Some((_, head)) = &self.setup_cache
+            && let Some((head_id, _)) = ObjectId::of_bytes(&head.0)
+        {
+            let key = setup.key;
+            let cached = || {
+                setups
+                    .cached_commit(&key)
+                    .filter(|it| self.may_reuse(Some(it), head))
+            };
+            if cached().is_none()
+                && self
+                    .setup_of(&head_id)
+                    .await?
+                    .is_some_and(|it| it.key == key)
+                && self.check_out(&head_id, None).await.is_ok()
+            {
+                setups.fill(self.task(Cache::None), &setup, head).await;
+            }
+            setup.cached_commit = cached();
+        }
+        Ok(Some((setups, setup)))
+    }
+
+    fn task(&self, cache: Cache) -> Task<'_> {
+        Task {
+            tree: self.git.folder(),
+            command: &self.attest.command,
+            time_limit: Duration::from_secs(self.attest.time_limit),
+            cache,
+            artifacts: self.artifacts.as_ref(),
+        }
     }
 
     /// Runs the command, unless `obstacle` says why it cannot run. Returns the unsigned receipt, and the log.
@@ -273,49 +350,74 @@ impl<'a> Workspace<'a> {
         obstacle: Option<Failure>,
         cache: Cache,
     ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+        self.run_on(self.commit(), landed, obstacle, cache).await
+    }
+
+    /// Runs the command on another commit of the clone.
+    ///
+    /// # Errors
+    /// [`Failure`] if the sandbox does not work.
+    pub(crate) async fn run_other(
+        &self,
+        id: &ObjectId,
+        cache: Cache,
+    ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+        self.run_on(id, None, None, cache).await
+    }
+
+    async fn run_on(
+        &self,
+        id: &ObjectId,
+        landed: Option<&Bytes>,
+        obstacle: Option<Failure>,
+        cache: Cache,
+    ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
         let attest = self.attest;
-        let obstacle =
-            obstacle.or(super::pipes::self_checking(&attest.command, Path::new("")).err());
-        let obstacle = match obstacle {
-            None => self.check_out(landed).await.err(),
-            some => some,
+        let prepared = async {
+            obstacle.map_or(Ok(()), Err)?;
+            super::pipes::self_checking(&attest.command, Path::new(""))?;
+            let setup = self.prepare_setup(id).await?;
+            self.check_out(id, landed).await.map(|()| setup)
         };
-        let run = match obstacle {
-            Some(failure) => Run::prevented(failure.text),
-            None => {
-                let started_at = world::now_unix_ms();
-                let time_limit = Duration::from_secs(attest.time_limit);
-                let task = Task {
-                    tree: self.git.folder(),
-                    command: &attest.command,
-                    time_limit,
-                    cache,
-                    artifacts: self.artifacts.as_ref(),
-                };
-                let TaskEnd {
-                    status,
-                    log,
-                    environment,
-                } = self.sandbox.run(task).await?;
-                let end = status.map_or_else(CommandEnd::Stopped, CommandEnd::Exit);
-                Run {
-                    end,
-                    started_at,
-                    ended_at: world::now_unix_ms().max(started_at),
-                    environment,
-                    log,
-                }
+        let (setup_end, run) = match prepared.await {
+            Ok(setup) => self.run_task(setup, cache).await?,
+            Err(failure) => (None, Run::prevented(failure.text)),
+        };
+        let mut found = findings(&run, None);
+        if let Some(end) = setup_end {
+            end.add_to(&mut found.findings);
+        }
+        let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
+        let command = Text::lossy(&attest.command);
+        Ok((
+            receipt(attest, command, candidate, found, run.environment),
+            run.log,
+        ))
+    }
+
+    async fn run_task(
+        &self,
+        setup: Option<(&dyn Setups, Setup)>,
+        cache: Cache,
+    ) -> Result<(Option<SetupEnd>, Run), Failure> {
+        let (started_at, task) = (world::now_unix_ms(), self.task(cache));
+        let (setup_end, end) = match setup {
+            Some((setups, setup)) => {
+                let (setup_end, end) = setups.run_after(task, &setup).await?;
+                (Some(setup_end), end)
             }
+            None => (None, self.sandbox.run(task).await?),
         };
-        let candidate = candidate_digest(&self.remote.name, &Bytes(self.commit.0.bytes().to_vec()));
-        let receipt = receipt(
-            attest,
-            Text::lossy(&attest.command),
-            candidate,
-            findings(&run, None),
-            run.environment,
-        );
-        Ok((receipt, run.log))
+        let run = Run {
+            end: end
+                .status
+                .map_or_else(CommandEnd::Stopped, CommandEnd::Exit),
+            started_at,
+            ended_at: world::now_unix_ms().max(started_at),
+            environment: end.environment,
+            log: end.log,
+        };
+        Ok((setup_end, run))
     }
 
     /// Pushes a log to the gate, and with it the receipt that verifiers are to fetch there.
@@ -331,4 +433,20 @@ impl<'a> Workspace<'a> {
         }
         push::store(&self.git, &self.remote, &refs, seal)
     }
+}
+
+/// Removes the files of a checkout, and its index.
+fn empty(tree: &Path) -> std::io::Result<()> {
+    for entry in fs::read_dir(tree)?.chain(fs::read_dir(tree.join(".git"))?) {
+        let entry = entry?;
+        let (path, git) = (entry.path(), tree.join(".git"));
+        if path.starts_with(&git) && path != git.join("index") {
+            continue;
+        }
+        match entry.file_type()?.is_dir() {
+            true => fs::remove_dir_all(path)?,
+            false => fs::remove_file(path)?,
+        }
+    }
+    Ok(())
 }

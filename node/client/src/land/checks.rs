@@ -21,6 +21,7 @@ use crate::failure::{Failure, refused, usage};
 use crate::in_force::InForce;
 use crate::intent::cause::{BRANCH_MOVED, Cause, STOPPED};
 use crate::progress::Progress;
+use crate::trial::likely_cause;
 
 /// Pause between two questions about the checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -274,7 +275,10 @@ impl<'a> Collector<'a> {
                 sentences.join("; ")
             );
             if job.state != "passed" {
-                let failure = self.failed(check, &result, &found.log_digest).await;
+                let base_fails = sentences.contains(&crate::runner::BASE_FAILS);
+                let failure = self
+                    .failed(check, &result, &found.log_digest, base_fails)
+                    .await;
                 return Err(match found.verdict {
  GateVerdict::NothingChecked => failure.hint("a command that prints nothing has checked nothing: make it print what it checks"),
  _ => failure,
@@ -314,15 +318,29 @@ impl<'a> Collector<'a> {
         }
     }
 
-    async fn failed(&self, check: &CheckV1, result: &str, log: &Digest) -> Failure {
-        let end = match read_log(&self.plan.git, self.plan.remote, log).await {
-            Ok(bytes) => log_end(&bytes),
-            Err(failure) => format!("\n{}", failure.text),
+    async fn failed(
+        &self,
+        check: &CheckV1,
+        result: &str,
+        log: &Digest,
+        base_fails: bool,
+    ) -> Failure {
+        let (end, cause) = match read_log(&self.plan.git, self.plan.remote, log).await {
+            Ok(bytes) => (log_end(&bytes), likely_cause(&bytes)),
+            Err(failure) => (format!("\n{}", failure.text), None),
+        };
+        let advice = match (base_fails, cause) {
+            (false, _) => "repair it, commit, and run redlatch land again".to_owned(),
+            (true, None) => "the check fails without your change too, so the environment or the branch is at fault".to_owned(),
+            (true, Some(cause)) => format!("the check fails without your change too; likely {cause}"),
         };
         let (code, name) = (Refusal::CheckMissing, &check.name);
-        Failure::of_refusal(code, format!("refused: {}: check {name} has failed {result}{end}", code.code())).hint(format!(
-            "repair it, commit, and run redlatch land again; the whole log: redlatch check log {log}"
-        ))
+        let text = format!(
+            "refused: {}: check {name} has failed {result}{end}",
+            code.code()
+        );
+        Failure::of_refusal(code, text)
+            .hint(format!("{advice}; the whole log: redlatch check log {log}"))
     }
 }
 

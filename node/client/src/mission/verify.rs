@@ -304,7 +304,10 @@ impl Verification<'_> {
             return self.refuted(usage("the claim does not name its commit"));
         };
         let attest = self.attest(repo, &commit)?;
-        let workspace = Workspace::fetch(sandbox, &attest)?;
+        let mut workspace = Workspace::fetch(sandbox, &attest)?;
+        workspace.terms = client
+            .repository_terms(place, &self.signer.subject.subject_id)
+            .await?;
         let (mut receipt, log) = workspace.run(self.landed(), None, Cache::None).await?;
         workspace.push(&log, None, (&self.signer, client.rosters().scope()))?;
         let found = &mut receipt.verdict_and_findings;

@@ -12,14 +12,14 @@ use redlatch_client::attest::self_checking;
 use redlatch_client::client::random;
 use redlatch_link::file::{self, Access};
 use redlatch_types::{Canonical, Digest};
-use rustix::process::{Resource, geteuid, getrlimit};
+use rustix::process::{Resource, getegid, geteuid, getrlimit};
 use tempfile::TempDir;
 
 use super::Program;
 use crate::config::SandboxConfig;
 
 /// What programs need of the system, where it exists. The rest of `/etc` stays hidden, because keys are there.
-const SYSTEM: [&str; 23] = [
+const SYSTEM: [&str; 29] = [
     "/usr",
     "/bin",
     "/sbin",
@@ -43,24 +43,43 @@ const SYSTEM: [&str; 23] = [
     "/etc/pki/tls/certs",
     "/etc/ssl/openssl.cnf",
     "/etc/fonts",
+    "/etc/timezone",
+    "/etc/debian_version",
+    "/etc/maven",
+    "/etc/groovy",
+    "/etc/crypto-policies",
+    "/etc/pki/java",
 ];
-/// Where a command finds its checkout, its own folder, the caches to read and to fill, its output and the files of a release.
-const MOUNTS: [&str; 6] = [
+/// How the folders of `/etc` begin that Debian's Java and Python have for each version.
+const VERSIONED: [&str; 2] = ["java", "python3"];
+/// The folders in which a command can write.
+const WRITABLE: [&str; 4] = ["/check", "/tmp", "/var/tmp", "/dev/shm"];
+/// Where a command finds its checkout, its own folder, the caches to read and to fill, its output, the files of a release,
+/// the result of its setup, and the list of the dependency files.
+const MOUNTS: [&str; 8] = [
     "/source",
     "/check",
     "/cache",
     "/next-cache",
     "/output",
     "/artifacts",
+    "/installed",
+    "/dependency-files",
 ];
 /// The first of 512 user ids that neither Debian nor systemd gives to an account. Commands of a root runner get one.
 const FIRST_USER: u32 = 60_600;
-/// Runs inside: copies checkout and cache, runs the script, and keeps the home folder if that is asked for.
-const ENTER: &str = r#"script=$1 source=$2 work=$3 cache=$4 next=$5
+/// Runs inside: copies the checkout, adds the setup's result and the cache, runs the script, and keeps the home folder if
+/// that is asked for. A file of the commit is never replaced, and what the setup has put into the home folder is not kept.
+const ENTER: &str = r#"script=$1 source=$2 work=$3 cache=$4 next=$5 installed=$6
 umask 022 && mkdir "$work/tree" "$work/home" && cp -RP "$source/." "$work/tree" && cd "$work/tree" || exit
-[ -z "$cache" ] || cp -a "$cache/." "$work/home" || exit
+[ -z "$installed" ] || tar -xf "$installed" -C "$work" --skip-old-files --delay-directory-restore || exit
+of_setup=$(ls -A "$work/home")
+copy_home() {
+    ls -A "$1" | grep -vxF -e "$of_setup" | while IFS= read -r name; do cp -a "$1/$name" "$2/" || exit; done
+}
+[ -z "$cache" ] || copy_home "$cache" "$work/home" || exit
 /bin/sh -c "$script" || exit
-[ -z "$next" ] || { cp -a "$work/home/." "$next" && chmod -R u+w,a+rX "$next"; }"#;
+[ -z "$next" ] || { copy_home "$work/home" "$next" && chmod -R u+w,a+rX "$next"; }"#;
 
 /// A command that is ready to start.
 pub(super) struct Launch {
@@ -75,12 +94,23 @@ pub(super) struct Launch {
 }
 
 /// Everything of the host that a command can read.
-pub(super) fn visible(config: &SandboxConfig) -> Vec<PathBuf> {
+pub(super) fn visible(config: &SandboxConfig, has_network: bool) -> Vec<PathBuf> {
     let names = SYSTEM
         .iter()
-        .chain(config.network.then_some(&"/etc/resolv.conf"));
+        .chain(has_network.then_some(&"/etc/resolv.conf"));
+    let versioned = fs::read_dir("/etc")
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|entry| {
+            let name = entry.file_name();
+            VERSIONED
+                .iter()
+                .any(|it| name.to_string_lossy().starts_with(it))
+        });
     names
         .map(PathBuf::from)
+        .chain(versioned.map(|it| it.path()))
         .chain(config.toolchains.iter().cloned())
         .collect()
 }
@@ -132,6 +162,8 @@ impl Launch {
             next,
             output,
             files,
+            program.installed.as_deref(),
+            program.dependency_files.as_deref(),
         ]
         .map(|it| it.map(Path::to_owned));
         let mut inside = host.clone();
@@ -139,9 +171,10 @@ impl Launch {
             for (path, name) in inside.iter_mut().zip(MOUNTS) {
                 *path = path.is_some().then(|| name.into());
             }
-            launch.bubblewrap(config, &host)?;
+            launch.bubblewrap(config, config.network || program.has_network, &host)?;
         }
-        let [source, work, filled, next, output, files] = inside.map(Option::unwrap_or_default);
+        let [source, work, filled, next, output, files, installed, _] =
+            inside.map(Option::unwrap_or_default);
         let script = match program.is_check {
             true => {
                 self_checking(&program.command, &work.join("pipes")).map_err(io::Error::other)?
@@ -149,8 +182,14 @@ impl Launch {
             false => program.command.clone(),
         };
         launch.set_variables(config, program, &work, &output, &files);
-        launch.add(["/bin/sh", "-c", ENTER, "sh", &script]);
-        launch.add([source, work, filled, next]);
+        launch.add([
+            "/bin/sh",
+            "-c",
+            ENTER,
+            "sh",
+            &(program.before.clone() + &script),
+        ]);
+        launch.add([source, work, filled, next, installed]);
         Ok(launch)
     }
 
@@ -172,10 +211,12 @@ impl Launch {
         ];
         self.variables
             .extend(standard.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let checkout = work.join("tree").display().to_string();
+        let expanded = |it: &String| it.replace("$HOME", &home).replace("$CHECKOUT", &checkout);
         let configured = config
             .environment
             .iter()
-            .map(|(name, value)| (name.clone(), value.replace("$HOME", &home)));
+            .map(|(name, value)| (name.clone(), expanded(value)));
         self.variables.extend(configured);
         self.variables.extend(program.variables.clone());
         if let Some(artifacts) = &program.artifacts {
@@ -202,7 +243,8 @@ impl Launch {
     fn bubblewrap(
         &mut self,
         config: &SandboxConfig,
-        host: &[Option<PathBuf>; 6],
+        has_network: bool,
+        host: &[Option<PathBuf>; 8],
     ) -> io::Result<()> {
         self.add([program("bwrap")?]);
         self.add([
@@ -213,7 +255,7 @@ impl Launch {
             "--unshare-uts",
             "--unshare-cgroup-try",
         ]);
-        self.add((!config.network).then_some("--unshare-net"));
+        self.add((!has_network).then_some("--unshare-net"));
         match self.user {
             // Root mounts what another account could not reach, and then gives up its rights.
             Some(_) => self.add([
@@ -226,7 +268,8 @@ impl Launch {
             ]),
             None => self.add(["--unshare-user", "--disable-userns", "--cap-drop", "ALL"]),
         }
-        self.mounts(config, host)?;
+        self.system_mounts(config, has_network);
+        self.own_mounts(host)?;
         self.add([
             "--remount-ro",
             "/dev",
@@ -258,57 +301,61 @@ impl Launch {
         Ok(())
     }
 
-    /// Takes the host's path for each of [`MOUNTS`].
-    fn mounts(
-        &mut self,
-        config: &SandboxConfig,
-        [tree, _, filled, next, output, files]: &[Option<PathBuf>; 6],
-    ) -> io::Result<()> {
-        self.add(["--proc", "/proc", "--dev", "/dev"]);
+    /// Shows the system and the toolchains, and covers the hidden paths. The innermost of these decides about a file.
+    fn system_mounts(&mut self, config: &SandboxConfig, has_network: bool) {
+        self.add([
+            "--proc", "/proc", "--dev", "/dev", "--perms", "0755", "--dir", "/var",
+        ]);
         let size = config.disk_bytes_max.to_string();
-        for folder in ["/check", "/tmp", "/dev/shm"] {
+        for folder in WRITABLE {
             self.add(["--perms", "1777", "--size", &size, "--tmpfs", folder]);
         }
-        let visible: Vec<PathBuf> = visible(config)
-            .into_iter()
-            .filter(|it| it.exists())
-            .collect();
-        // Bubblewrap would make the folders above a mount as private as they are on the host.
-        let above: BTreeSet<&Path> = visible
-            .iter()
-            .flat_map(|it| it.ancestors().skip(1))
-            .collect();
-        for folder in above
-            .into_iter()
-            .filter(|it| !["/", "/tmp", "/check"].map(Path::new).contains(it))
-        {
-            self.add([
-                Path::new("--perms"),
-                Path::new("0755"),
-                Path::new("--dir"),
-                folder,
-            ]);
+        let visible = visible(config, has_network);
+        let is_inside = |path: &&PathBuf| visible.iter().any(|it| path.starts_with(it));
+        let hidden = config.hidden.iter().filter(is_inside).map(|it| (it, true));
+        let paths = visible.iter().map(|it| (it, false)).chain(hidden);
+        let mut made = BTreeSet::from_iter(WRITABLE.into_iter().chain(["/"]).map(Path::new));
+        for (path, is_hidden) in BTreeMap::from_iter(paths.filter(|(it, _)| it.exists())) {
+            // Bubblewrap would make the folders above a mount as private as they are on the host.
+            let above = BTreeSet::from_iter(path.ancestors().skip(1));
+            for folder in above.into_iter().filter(|it| made.insert(it)) {
+                self.add(["--perms", "0755", "--dir"]);
+                self.add([folder]);
+            }
+            match (is_hidden, path.is_dir()) {
+                (false, _) => self.add([Path::new("--ro-bind"), path]),
+                (true, true) => self.add(["--size", "4096", "--tmpfs"]),
+                // A link would lead the mount elsewhere. Its target is hidden or absent.
+                (true, false) if path.is_symlink() => continue,
+                (true, false) => self.add(["--ro-bind", "/dev/null"]),
+            }
+            self.add([path]);
         }
-        for path in &visible {
-            self.add([Path::new("--ro-bind"), path, path]);
+    }
+
+    /// Takes the host's path for each of [`MOUNTS`].
+    fn own_mounts(&mut self, host: &[Option<PathBuf>; 8]) -> io::Result<()> {
+        let user = self.user.unwrap_or(geteuid().as_raw());
+        let group = self.user.unwrap_or(getegid().as_raw());
+        for (name, lines) in [
+            (
+                "passwd",
+                format!("check:x:{user}:{group}::/check/home:/bin/sh\nroot:x:0:0::/:/bin/sh\n"),
+            ),
+            ("group", format!("check:x:{group}:\nroot:x:0:\n")),
+        ] {
+            let path = self.own.path().join(name);
+            file::create_file(&path, lines.as_bytes(), Access::Public).map_err(io::Error::other)?;
+            // A umask must not hide the file from the command's account.
+            fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+            self.add(["--ro-bind".into(), path, Path::new("/etc").join(name)]);
         }
-        let (passwd, user) = (
-            self.own.path().join("passwd"),
-            self.user.unwrap_or(geteuid().as_raw()),
-        );
-        let line = format!("check:x:{user}:{user}::/check/home:/bin/sh\n");
-        file::create_file(&passwd, line.as_bytes(), Access::Public).map_err(io::Error::other)?;
-        // A umask must not hide the file from the command's account.
-        fs::set_permissions(&passwd, Permissions::from_mode(0o644))?;
-        let mounts = [
-            ("--ro-bind", &Some(passwd), "/etc/passwd"),
-            ("--ro-bind", tree, "/source"),
-            ("--ro-bind", filled, "/cache"),
-            ("--bind", next, "/next-cache"),
-            ("--bind", output, "/output"),
-            ("--ro-bind", files, "/artifacts"),
-        ];
-        for (option, host, inside) in mounts {
+        for (host, inside) in host.iter().zip(MOUNTS) {
+            let option = match inside {
+                "/check" => continue,
+                "/next-cache" | "/output" => "--bind",
+                _ => "--ro-bind",
+            };
             self.add(
                 host.iter()
                     .flat_map(|host| [Path::new(option), host, Path::new(inside)]),

@@ -3,7 +3,7 @@
 //! ```text
 //!   /usr, toolchains, a few files of /etc     read-only
 //!   /artifacts, for a release                 read-only
-//!   /check/tree, /check/home, /tmp, /dev/shm  in memory, of limited size, gone at the end
+//!   /check, /tmp, /var/tmp, /dev/shm          in memory, of limited size, gone at the end
 //!   processes, network, IPC                   namespaces of its own
 //! ```
 //!
@@ -13,6 +13,7 @@
 mod cgroup;
 mod launch;
 mod log;
+mod setup;
 #[cfg(test)]
 mod tests;
 mod watch;
@@ -27,7 +28,7 @@ use std::{fs, io};
 
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use redlatch_client::attest::{Artifacts, Cache, Sandbox, Task, TaskEnd};
+use redlatch_client::attest::{Artifacts, Cache, Sandbox, Setups, Task, TaskEnd};
 use redlatch_client::secret::Masker;
 use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file::FileError;
@@ -42,11 +43,16 @@ pub(crate) use log::LiveLog;
 /// How long the trial of the sandbox may take.
 const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
 
+/// Is 1 if a program needs an AppArmor profile to use a user namespace.
+const APPARMOR_SETTING: &str = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns";
+
 /// A check, or the program of a worker or reviewer.
 pub(crate) struct Program {
     /// The checkout. The command gets a copy.
     pub(crate) tree: PathBuf,
     pub(crate) command: String,
+    /// Lines of the shell that run before the command.
+    pub(crate) before: String,
     /// Whether it fails if a command inside a pipe fails.
     pub(crate) is_check: bool,
     pub(crate) cache: Cache,
@@ -59,6 +65,12 @@ pub(crate) struct Program {
     pub(crate) output: Option<PathBuf>,
     /// The release that it checks or judges.
     pub(crate) artifacts: Option<Artifacts>,
+    /// Whether it has the network, also if other commands have not.
+    pub(crate) has_network: bool,
+    /// The archive of what a setup has installed. It is unpacked before the command starts.
+    pub(crate) installed: Option<PathBuf>,
+    /// The list of a setup's dependency files.
+    pub(crate) dependency_files: Option<PathBuf>,
     pub(crate) masker: Masker,
     pub(crate) live: Arc<LiveLog>,
 }
@@ -68,6 +80,7 @@ impl Program {
         Program {
             tree: tree.to_owned(),
             command: command.to_owned(),
+            before: String::new(),
             is_check: false,
             cache: Cache::None,
             time_limit,
@@ -75,8 +88,20 @@ impl Program {
             variables: BTreeMap::new(),
             output: None,
             artifacts: None,
+            has_network: false,
+            installed: None,
+            dependency_files: None,
             masker: Masker::default(),
             live: Arc::default(),
+        }
+    }
+
+    fn of_task(task: Task<'_>) -> Program {
+        Program {
+            is_check: true,
+            cache: task.cache,
+            artifacts: task.artifacts.cloned(),
+            ..Program::new(task.tree, task.command, task.time_limit)
         }
     }
 }
@@ -96,7 +121,7 @@ impl Isolation {
     /// # Errors
     /// [`Failure`] if a toolchain is missing, or if a command could read one of the `hidden` paths.
     pub fn find(config: &SandboxConfig, hidden: &[&Path]) -> Result<Isolation, Failure> {
-        for visible in launch::visible(config) {
+        for visible in launch::visible(config, true) {
             let is_toolchain = config.toolchains.contains(&visible);
             let real = match visible.canonicalize() {
                 Ok(real) => real,
@@ -138,8 +163,27 @@ impl Isolation {
             return None;
         };
         Some(format!(
-            "checks run WITHOUT isolation in this development organism; install bubblewrap ({reason})"
+            "checks run WITHOUT isolation in this development organism ({reason}); {}",
+            Isolation::remedy()
         ))
+    }
+
+    /// How this host gets isolation.
+    pub fn remedy() -> &'static str {
+        remedy_for(&fs::read_to_string(APPARMOR_SETTING).unwrap_or_default())
+    }
+}
+
+/// Takes the content of [`APPARMOR_SETTING`].
+fn remedy_for(apparmor_setting: &str) -> &'static str {
+    match apparmor_setting.trim() {
+        "1" => {
+            "AppArmor denies bubblewrap its namespaces, as on Ubuntu 24.04. To allow them, run: \
+                sudo apt-get install bubblewrap apparmor-profiles && \
+                sudo install -m 644 /usr/share/apparmor/extra-profiles/bwrap-userns-restrict /etc/apparmor.d/ && \
+                sudo apparmor_parser -r /etc/apparmor.d/bwrap-userns-restrict"
+        }
+        _ => "install bubblewrap 0.8 or later, and allow user namespaces",
     }
 }
 
@@ -159,6 +203,8 @@ struct Shared {
     is_isolated: bool,
     /// For checkouts and caches.
     folder: TempDir,
+    /// The results of setups. Unlike `folder`, it survives a restart.
+    setups: setup::Store,
     cgroups: Option<Cgroups>,
     /// A replaced cache stays until its last reader has ended.
     caches: Mutex<BTreeMap<Digest, Arc<TempDir>>>,
@@ -195,6 +241,7 @@ impl Bubblewrap {
             "the sandbox is ready"
         );
         Ok(Bubblewrap(Arc::new(Shared {
+            setups: setup::Store::new(data, &config),
             config,
             is_isolated,
             folder,
@@ -313,11 +360,10 @@ impl Sandbox for Bubblewrap {
         &'a self,
         task: Task<'a>,
     ) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
-        Box::pin(self.run_program(Program {
-            is_check: true,
-            cache: task.cache,
-            artifacts: task.artifacts.cloned(),
-            ..Program::new(task.tree, task.command, task.time_limit)
-        }))
+        Box::pin(self.run_program(Program::of_task(task)))
+    }
+
+    fn setups(&self) -> Option<&dyn Setups> {
+        Some(self)
     }
 }

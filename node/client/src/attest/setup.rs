@@ -1,0 +1,163 @@
+//! The setup of a check: the command that installs its dependencies, and the rules for caching its result.
+//!
+//! ```text
+//!   protected head ──setup, with the network──▶ cache, by the digests of the dependency files
+//!   candidate with the same dependency files  ◀── a copy
+//!   any other candidate ──a setup of its own──▶ thrown away after the check
+//! ```
+
+use futures::future::BoxFuture;
+use redlatch_types::records::{CheckTermsV1, CheckV1, Text, path_matcher};
+use redlatch_types::{Bytes, Canonical, Digest, Name, SubjectId};
+
+use super::{Task, TaskEnd};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::in_force::InForce;
+
+/// How the finding of a failed setup begins.
+pub(crate) const SETUP_FAILED: &str = "the setup has failed";
+/// Most characters of a path in a finding.
+const PATH_CHARS_MAX: usize = 200;
+
+/// A sandbox that runs setups, and caches their results.
+pub trait Setups: Send + Sync {
+    /// The commit that has filled the cache under this key.
+    fn cached_commit(&self, key: &Digest) -> Option<Bytes>;
+
+    /// Runs the setup in the task's checkout of `head`, and caches its result if it passes. Only for a protected head.
+    fn fill<'a>(&'a self, task: Task<'a>, setup: &'a Setup, head: &'a Bytes) -> BoxFuture<'a, ()>;
+
+    /// Runs the setup or copies its cached result, and then runs the task.
+    fn run_after<'a>(
+        &'a self,
+        task: Task<'a>,
+        setup: &'a Setup,
+    ) -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>>;
+}
+
+/// The setup for one commit.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    /// One line for `/bin/sh`.
+    pub command: String,
+    /// The files of the commit that a setup may read if its result is to be cached.
+    pub dependency_files: Vec<String>,
+    /// Names the result in the cache.
+    pub key: Digest,
+    /// The commit whose cached result may serve.
+    pub cached_commit: Option<Bytes>,
+}
+
+/// How a task has got its dependencies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SetupEnd {
+    /// From the cache.
+    Cached,
+    /// From a setup of its own.
+    Ran,
+    /// From a setup of its own, which has read this path besides the dependency files. Such a result may contain the project.
+    Read(String),
+    /// The setup has failed, so the task has not run. The task's end is that of the setup.
+    Failed,
+}
+
+impl SetupEnd {
+    /// Adds this end to the findings of a run. The first of them says how the run has ended.
+    pub(super) fn add_to(&self, findings: &mut Vec<Text>) {
+        let text = match self {
+            SetupEnd::Cached => "setup from the cache".to_owned(),
+            SetupEnd::Ran => "own setup".to_owned(),
+            SetupEnd::Read(path) => format!(
+                "own setup, as in every run, because it reads {}, which is no dependency path",
+                String::from_iter(path.chars().take(PATH_CHARS_MAX))
+            ),
+            SetupEnd::Failed => return findings.insert(0, Text::lossy(SETUP_FAILED)),
+        };
+        findings.push(Text::lossy(&text));
+    }
+}
+
+impl Setup {
+    /// The setup of a commit with this output of `git ls-tree -r -z`. Caches with different `owner`s share nothing.
+    pub(super) fn of(terms: &CheckTermsV1, owner: Digest, listing: &str) -> Option<Setup> {
+        let command = terms.setup_optional.as_ref()?;
+        let is_dependency = path_matcher(&terms.dependency_paths);
+        let entries = listing
+            .split_terminator('\0')
+            .filter_map(|it| it.split_once('\t'));
+        let entries = Vec::from_iter(entries.filter(|(_, path)| is_dependency(path)));
+        let listed = String::from_iter(entries.iter().map(|(id, path)| format!("{id}\t{path}\0")));
+        Some(Setup {
+            command: command.to_string(),
+            key: Digest::of_parts(&[&owner.0, &command.to_canonical(), listed.as_bytes()]),
+            dependency_files: entries.iter().map(|(_, path)| (*path).to_owned()).collect(),
+            cached_commit: None,
+        })
+    }
+}
+
+impl Client {
+    /// The terms for a command of a mission or a release: those of the repository's first check that has a setup and lists
+    /// this runner. A majority of the nodes must show them, because one node alone must not make a runner run a command.
+    ///
+    /// # Errors
+    /// [`Failure`] if no majority answers with the same terms.
+    pub(crate) async fn repository_terms(
+        &self,
+        repository: &Name,
+        runner: &SubjectId,
+    ) -> Result<CheckTermsV1, Failure> {
+        let is_usable = |it: &&CheckV1| {
+            it.repository == *repository
+                && it.runners.contains(runner)
+                && it.terms.setup_optional.is_some()
+        };
+        let client = self.for_call().await?;
+        let mut shown = Vec::new();
+        let asked = client
+            .nodes
+            .members()
+            .map(|it| client.nodes.governance_of(&it.name, client.left()));
+        let mut answers = futures::stream::FuturesUnordered::from_iter(asked);
+        let majority = answers.len() / 2 + 1;
+        while let Some(answer) = futures::StreamExt::next(&mut answers).await {
+            let Some(rules) = answer.ok().and_then(|it| InForce::read(&it).ok()) else {
+                continue;
+            };
+            let check = rules.constitution.checks.iter().find(is_usable);
+            let terms = check.map(|it| it.terms.clone()).unwrap_or_default();
+            shown.push(terms.clone());
+            if shown.iter().filter(|it| **it == terms).count() >= majority {
+                return Ok(terms);
+            }
+        }
+        let text = format!("no majority of the nodes shows the same setup for {repository}");
+        Err(Failure::new(crate::ExitCode::Unavailable, text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_dependency_files_and_the_owner_change_the_key() {
+        let terms = CheckTermsV1 {
+            setup_optional: Some(Text::lossy("npm ci")),
+            dependency_paths: vec![Text::lossy("**/package.json")],
+            ..CheckTermsV1::default()
+        };
+        let setup = |owner: &[u8], package: &str, source: &str| {
+            let listing = format!(
+                "100644 blob {package}\tweb/package.json\x00100644 blob {source}\tweb/a.js\0"
+            );
+            Setup::of(&terms, Digest::of(owner), &listing).expect("a setup")
+        };
+        let first = setup(b"main", "aa", "bb");
+        assert_eq!(first.dependency_files, ["web/package.json"]);
+        assert_eq!(first.key, setup(b"main", "aa", "cc").key);
+        assert_ne!(first.key, setup(b"main", "cc", "bb").key);
+        assert_ne!(first.key, setup(b"other", "aa", "bb").key);
+    }
+}

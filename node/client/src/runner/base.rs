@@ -1,0 +1,76 @@
+//! Finds out whether the base of a failed commit fails too.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use redlatch_link::world::Monotonic;
+use redlatch_types::records::{CheckJobV1, GateReceiptV1, GateVerdict, Text};
+use redlatch_types::{Bytes, Digest};
+
+use crate::attest::Cache;
+use crate::attest::isolated::Workspace;
+use crate::failure::Failure;
+use crate::git::ObjectId;
+
+/// The finding of a failed check whose base fails too.
+pub(crate) const BASE_FAILS: &str = "its base fails too";
+const BASE_PASSES: &str = "its base passes";
+/// How long a pass counts. After that a new dependency or the date may have broken the same commit.
+const AGE_MAX: Duration = Duration::from_secs(60 * 60);
+
+/// When each check has last passed on each commit.
+type Passes = BTreeMap<(Digest, Bytes), Monotonic>;
+
+/// The checks that have passed on this runner in the last hour. A base among them does not run again.
+#[derive(Clone, Debug, Default)]
+pub struct RecentResults(Arc<Mutex<Passes>>);
+
+impl RecentResults {
+    fn passes(&self) -> MutexGuard<'_, Passes> {
+        let mut passes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        passes.retain(|_, at| at.elapsed() < AGE_MAX);
+        passes
+    }
+
+    /// Remembers a pass. To a failure it adds whether the base fails too.
+    ///
+    /// # Errors
+    /// [`Failure`] if the sandbox does not work.
+    pub(super) async fn compare_with_base(
+        &self,
+        job: &CheckJobV1,
+        workspace: &Workspace<'_>,
+        cache: Cache,
+        receipt: &mut GateReceiptV1,
+    ) -> Result<(), Failure> {
+        let has_passed =
+            |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
+        let (check, base) = (job.check.digest(), job.request.base_commit());
+        if has_passed(receipt) {
+            self.passes()
+                .insert((check, job.request.land.new.clone()), Monotonic::now());
+            return Ok(());
+        }
+        // A command that has not started has no environment.
+        let has_run = |it: &GateReceiptV1| it.environment_digest != Digest::ZERO;
+        let Some((id, _)) = ObjectId::of_bytes(&base.0).filter(|_| has_run(receipt)) else {
+            return Ok(());
+        };
+        let key = (check, base.clone());
+        let is_known = self.passes().contains_key(&key);
+        let finding = if is_known {
+            BASE_PASSES
+        } else if has_passed(&workspace.run_other(&id, cache).await?.0) {
+            self.passes().insert(key, Monotonic::now());
+            BASE_PASSES
+        } else {
+            BASE_FAILS
+        };
+        receipt
+            .verdict_and_findings
+            .findings
+            .push(Text::lossy(finding));
+        Ok(())
+    }
+}

@@ -1,0 +1,257 @@
+//! Tries a check before it judges a landing: it must pass on the branch's head, and fail if the sources are broken.
+
+use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, Text, path_matcher};
+use redlatch_types::{Bytes, Digest};
+use serde::{Deserialize, Serialize};
+
+use crate::attest::isolated::Workspace;
+use crate::attest::setup::SETUP_FAILED;
+use crate::attest::{Attest, Cache, Sandbox};
+use crate::checks::log_end;
+use crate::failure::Failure;
+use crate::git::ObjectId;
+
+/// The endings of the files that a trial breaks. It also breaks executable files.
+const SOURCE_ENDINGS: [&str; 30] = [
+    "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rs", "go",
+    "java", "kt", "scala", "groovy", "c", "h", "cc", "cpp", "hpp", "cs", "rb", "php", "pl", "pm",
+    "swift", "sh",
+];
+/// Not valid in any of these languages.
+const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
+
+/// Texts in a log, in lower case, and what they usually mean. The first match counts.
+const CAUSES: [(&[&str], &str); 7] = [
+    (
+        &["the setup has no network"],
+        "the runner gives the setup no network: its operator can set `sandbox.setup_network`",
+    ),
+    (
+        &[
+            "no space left on device",
+            "bytes of memory",
+            "file size limit",
+        ],
+        "the check needs more room than `[sandbox]` in runner.toml allows",
+    ),
+    (
+        &["git-lfs.github.com/spec"],
+        "the check reads the pointer of a Git LFS file: ask for its content with --lfs",
+    ),
+    (
+        &[
+            "could not resolve host",
+            "name resolution",
+            "network is unreachable",
+            "eai_again",
+            "enotfound",
+            "unknownhost",
+            "unknown host",
+            "dial tcp",
+            "offline mode",
+            "dns error",
+        ],
+        "a download has failed, and only the setup has the network: install the dependencies with --setup, or allow the check --network",
+    ),
+    (
+        &[
+            "no module named",
+            "cannot find module",
+            "cannot find package",
+            "no matching package",
+            "missing go.sum entry",
+        ],
+        "a dependency is missing, because ignored folders such as node_modules and .venv are no part of the commit: install it with --setup, such as \"npm ci\"",
+    ),
+    (
+        &[": not found", "command not found"],
+        "a program is missing in the sandbox: install it with --setup, or have it in PATH when redlatch dev starts",
+    ),
+    (
+        &["read-only file system"],
+        "the check writes outside its checkout, its home folder and /tmp",
+    ),
+];
+
+/// The result of a trial.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trial {
+    /// Digest of the check's definition.
+    pub check: String,
+    /// What the trial has shown, for people. It can have several lines.
+    pub text: String,
+    /// Whether the check cannot be relied on.
+    pub is_warning: bool,
+}
+
+/// What a log says about the environment of a failed check, with the remedy.
+pub(crate) fn likely_cause(log: &[u8]) -> Option<&'static str> {
+    let log = String::from_utf8_lossy(log).to_lowercase();
+    let found = CAUSES
+        .iter()
+        .find(|(texts, _)| texts.iter().any(|it| log.contains(it)));
+    found.map(|(_, cause)| *cause)
+}
+
+/// Runs a check on a branch of a repository, and on a copy with broken sources. The sandbox must be the trial's own,
+/// because the branch fills its cache.
+///
+/// # Errors
+/// [`Failure`] if the repository does not answer, or if the sandbox does not work.
+pub async fn run(
+    check: &CheckV1,
+    repo: &str,
+    branch: &str,
+    sandbox: &dyn Sandbox,
+) -> Result<Trial, Failure> {
+    let attest = Attest::of(
+        check.name.clone(),
+        &check.repository,
+        repo,
+        branch,
+        &check.command,
+        check.time_limit_seconds,
+    );
+    let mut workspace = Workspace::fetch(sandbox, &attest)?;
+    workspace.terms = check.terms.clone();
+    workspace.setup_cache = Some((Digest::ZERO, Bytes(workspace.commit().bytes().to_vec())));
+    let head = format!("{branch} ({:.12})", workspace.commit().to_string());
+    let result = |is_warning, text: String| Trial {
+        check: check.digest().to_string(),
+        text: format!("check {} {text}", check.name),
+        is_warning,
+    };
+    let (receipt, log) = workspace.run(None, None, Cache::None).await?;
+    if !has_passed(&receipt) {
+        return Ok(result(true, failure_text(&head, &receipt, &log)));
+    }
+    let Some(broken) = broken_copy(&workspace, check).await? else {
+        return Ok(result(
+            false,
+            format!("passes on {head}, which has no source file that the trial could break"),
+        ));
+    };
+    Ok(
+        match has_passed(&workspace.run_other(&broken, Cache::None).await?.0) {
+            true => result(
+                true,
+                format!(
+                    "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. \
+             It may test an installed copy of the project, or find no tests."
+                ),
+            ),
+            false => result(
+                false,
+                format!("passes on {head}, and fails if the source files are broken"),
+            ),
+        },
+    )
+}
+
+fn has_passed(receipt: &GateReceiptV1) -> bool {
+    receipt.verdict_and_findings.verdict == GateVerdict::Passed
+}
+
+fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
+    let found = &receipt.verdict_and_findings;
+    let findings = Vec::from_iter(found.findings.iter().map(Text::as_str));
+    let cause = likely_cause(log).unwrap_or(match found.verdict {
+        GateVerdict::NothingChecked => "the command prints nothing: make it print what it checks",
+        _ if findings.contains(&SETUP_FAILED) => "the setup does not fit this project: choose another one with --setup",
+        _ => "a test fails on that commit, or needs something that the sandbox lacks, such as a service or a submodule",
+    });
+    format!(
+        "fails on {head}, so the environment or that commit is at fault: {}. Likely cause: {cause}.{}",
+        findings.join("; "),
+        log_end(log)
+    )
+}
+
+/// The entries of `git ls-tree -r -z` that are source files: mode and path. Tests and defining paths are none.
+fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
+    let is_kept = path_matcher(&[&check.defining_paths[..], &check.terms.test_paths].concat());
+    let entries = listing
+        .split_terminator('\0')
+        .filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
+    let has_ending = |path: &str| {
+        path.rsplit_once('.')
+            .is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it))
+    };
+    let is_source = |mode, path| mode == "100755" || mode == "100644" && has_ending(path);
+    // The script that a command names is the check, whatever its name.
+    let is_named = |path| {
+        check
+            .command
+            .as_str()
+            .split_whitespace()
+            .any(|it| it == path)
+    };
+    entries
+        .filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path))
+        .collect()
+}
+
+/// A child of the workspace's commit in which every source file is broken. `None` if there is no source file.
+async fn broken_copy(
+    workspace: &Workspace<'_>,
+    check: &CheckV1,
+) -> Result<Option<ObjectId>, Failure> {
+    let head = workspace.commit().to_string();
+    let listing = workspace.list(&["ls-tree", "-r", "-z", &head]).await?;
+    let sources = sources(check, &listing);
+    if sources.is_empty() {
+        return Ok(None);
+    }
+    let git = workspace
+        .git()
+        .clone()
+        .with("GIT_INDEX_FILE", workspace.folder.path().join("broken"));
+    let blob = git.run_with_input(&["hash-object", "-w", "--stdin"], BROKEN)?;
+    let blob = String::from_utf8_lossy(blob.trim_ascii());
+    let entries = sources
+        .iter()
+        .map(|(mode, path)| format!("{mode} {blob}\t{path}\0"));
+    git.run(&["read-tree", &head])?;
+    git.run_with_input(
+        &["update-index", "-z", "--index-info"],
+        String::from_iter(entries).as_bytes(),
+    )?;
+    let tree = git.line(&["write-tree"])?;
+    let commit = git.line(&[
+        "-c",
+        "user.name=redlatch",
+        "-c",
+        "user.email=redlatch@localhost",
+        "commit-tree",
+        "-m",
+        "Break the sources",
+        "-p",
+        &head,
+        &tree,
+    ])?;
+    Ok(Some(git.resolve(&commit, git.format()?)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_the_likely_cause_of_a_failure() {
+        for (log, remedy) in [
+            ("ModuleNotFoundError: No module named 'six'", "a dependency"),
+            ("/bin/sh: 1: jest: not found", "a program"),
+            ("npm error code EAI_AGAIN", "--network"),
+            (
+                "EAI_AGAIN\nredlatch: the setup has no network",
+                "setup_network",
+            ),
+        ] {
+            assert!(
+                likely_cause(log.as_bytes()).is_some_and(|it| it.contains(remedy)),
+                "{log}"
+            );
+        }
+        assert_eq!(likely_cause(b"AssertionError: 2 != 3"), None);
+    }
+}
