@@ -231,6 +231,8 @@ planted! {
         "checks" => "landings_are_checked";
     Journal(Journal::RedefinedCheckCounts) "redefined-check-counts": "verifiers decide a landing that redefines its check",
         "checks" => "landings_are_checked";
+    Journal(Journal::WeakenedTestsCount) "weakened-tests-count": "verifiers decide a landing that weakens its tests",
+        "checks" => "landings_are_checked";
     Journal(Journal::BlockUnchecked) "block-unchecked": "a landing is frozen without the checks of a block that it touches",
         "runs" => "landings_are_checked";
     Journal(Journal::StaleBlockLands) "stale-block-lands": "a landing is frozen for an old boundary of a block",

@@ -11,7 +11,7 @@ use crate::source;
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 36] = [
+const EDGES: [(&str, &[&str]); 37] = [
     (
         "redlatch-fakes",
         &["types", "proto", "base", "journal", "kit"],
@@ -24,6 +24,7 @@ const EDGES: [(&str, &[&str]); 36] = [
     ("redlatch-link", &["types", "proto", "base", "service"]),
     ("redlatch-cedar", &["types"]),
     ("redlatch-promises", &["types"]),
+    ("redlatch-old-tests", &[]),
     ("redlatch-journal", &["types"]),
     ("redlatch-ballot", &["types"]),
     ("redlatch-watch", &["types"]),
@@ -45,6 +46,7 @@ const EDGES: [(&str, &[&str]); 36] = [
             "cedar",
             "ballot",
             "brain-model",
+            "old-tests",
         ],
     ),
     (
@@ -79,6 +81,7 @@ const EDGES: [(&str, &[&str]); 36] = [
             "model",
             "gate",
             "brain-model",
+            "old-tests",
         ],
     ),
     ("redlatch-terminal", &["types", "link", "journal", "client"]),

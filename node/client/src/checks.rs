@@ -64,6 +64,10 @@ impl Client {
         let mut tries: Vec<CheckTry> = Vec::new();
         let mut add =
             |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
+                let old_tests = receipt
+                    .iter()
+                    .filter_map(|it| it.check_optional.as_ref()?.old_tests_optional.as_ref());
+                let reasons = Vec::from_iter(old_tests.flat_map(|it| it.reasons()));
                 let found = receipt.map(|it| it.verdict_and_findings);
                 tries.push(CheckTry {
                     number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
@@ -74,6 +78,7 @@ impl Client {
                         .iter()
                         .flat_map(|it| &it.findings)
                         .map(Text::to_string)
+                        .chain(reasons)
                         .collect(),
                     log_digest: found.map(|it| it.log_digest.to_string()),
                 });

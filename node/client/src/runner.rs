@@ -5,6 +5,7 @@
 
 mod base;
 mod measure;
+mod old_tests;
 mod release;
 mod review;
 
@@ -96,8 +97,11 @@ impl ProvenJob {
         }
     }
 
-    /// Runs the check. Returns the unsigned receipt, and the log.
-    async fn run(&self, workspace: &Workspace<'_>) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+    /// Runs the check. Returns the unsigned receipt, the log, and the log of a run with the base's tests.
+    async fn run(
+        &self,
+        workspace: &Workspace<'_>,
+    ) -> Result<(GateReceiptV1, Vec<u8>, Option<Vec<u8>>), Failure> {
         let CheckJobV1 {
             request,
             check,
@@ -124,6 +128,13 @@ impl ProvenJob {
         self.recent
             .compare_with_base(&self.job, workspace, cache, &mut receipt)
             .await?;
+        let judged = match receipt.verdict_and_findings.verdict {
+            GateVerdict::Passed => {
+                old_tests::judge(workspace, check, (request.base_commit(), &paths), cache).await?
+            }
+            GateVerdict::Failed | GateVerdict::NothingChecked => None,
+        };
+        let (old_tests_optional, old_log) = judged.unzip();
         let redefining = check.first_defining(paths.iter().map(String::as_str));
         receipt.check_optional = Some(CheckedV1 {
             definition_digest: check.digest(),
@@ -131,6 +142,7 @@ impl ProvenJob {
             is_redefined: redefining.is_some(),
             request_id: self.request_id,
             blocks,
+            old_tests_optional,
         });
         let finding = redefining.map(|it| {
             let it: String = it.chars().take(FINDING_CHARS_MAX).collect();
@@ -139,7 +151,7 @@ impl ProvenJob {
             ))
         });
         receipt.verdict_and_findings.findings.extend(finding);
-        Ok((receipt, log))
+        Ok((receipt, log, old_log.flatten()))
     }
 
     /// Names the cache of the job's check on the job's branch. So a branch with fewer checks cannot feed another one.
@@ -282,7 +294,7 @@ impl Client {
     ) -> Result<GateVerdict, Failure> {
         let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
         let workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
-        let (receipt, log) = proven.run(&workspace).await?;
+        let (receipt, log, old_log) = proven.run(&workspace).await?;
         let verdict = receipt.verdict_and_findings.verdict;
         let deliver = async || {
             let client = self.for_call().await?;
@@ -290,6 +302,9 @@ impl Client {
             let scope = *client.signed_status().await?.scope();
             let envelope = signer.seal(scope, &receipt);
             let passed = Some(&envelope).filter(|_| verdict == GateVerdict::Passed);
+            if let Some(log) = &old_log {
+                workspace.push(log, None, (&signer, scope))?;
+            }
             workspace.push(&log, passed, (&signer, scope))?;
             match client
                 .submit(&RawCommand::ReportCheck(envelope))

@@ -155,6 +155,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
             base_optional: optional(base),
             waived_checks: list(text),
             redefined_checks: list(text),
+            weakened_checks: list(weakened_check),
             blocks: list(block_receipt),
             measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
             contents_optional: optional(|it: &Box<_>| declined::contents(it)),
@@ -162,6 +163,10 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
             pull_request_optional: optional(pull_request),
         }
     )
+}
+
+fn weakened_check((name, it): &(redlatch_types::Name, OldTestsV1)) -> Value {
+    json!({ "check": text(name), "reasons": it.reasons() })
 }
 
 fn rollback(it: &RollbackPlan) -> Value {

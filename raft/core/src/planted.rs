@@ -258,6 +258,8 @@ redlatch_types::planted_bugs! {
         LandsUnchecked,
         /// Verifiers decide a landing that changes what its check does.
         RedefinedCheckCounts,
+        /// Verifiers decide a landing that weakens the tests of its check.
+        WeakenedTestsCount,
         /// A new branch is compared with a commit that the proposer has chosen.
         AnyBaseCounts,
         /// A mission succeeds with checks that passed on another commit than it has landed.

@@ -83,6 +83,7 @@ fn receipt(
         definition_digest: check.digest(),
         base_commit: land.old.clone(),
         is_redefined: false,
+        old_tests_optional: None,
         request_id: world.state.authority.checks[&request.job_id()].request_id,
         blocks: constitution
             .ratified_blocks(&check.repository)

@@ -38,6 +38,7 @@ mod human;
 mod invariants;
 mod laws;
 mod missions;
+mod old_tests;
 mod passkeys;
 mod planted;
 mod poison;

@@ -7,8 +7,8 @@ use redlatch_journal::planted::Bug;
 
 use super::{
     added_pins, admissions, authorize, bindings, blocks, boot, checks, deciders, declined_work,
-    declines, gates, genesis, governance, heads, human, invariants, laws, missions, passkeys,
-    positive, proof, recorded_approvals, recovery, red, rollback, root, scope,
+    declines, gates, genesis, governance, heads, human, invariants, laws, missions, old_tests,
+    passkeys, positive, proof, recorded_approvals, recovery, red, rollback, root, scope,
 };
 
 /// The test that must fail with this bug.
@@ -172,6 +172,7 @@ fn noticed_by(bug: Bug) -> fn() {
         Bug::AgentPicksItsJudge => admissions::persons_decide_a_landing_only_if_no_grant_reaches_it,
         Bug::LandsUnchecked => checks::a_landing_needs_the_passed_receipt_of_its_check_among_its_evidence,
         Bug::RedefinedCheckCounts => checks::persons_decide_if_a_check_is_redefined_or_waived,
+        Bug::WeakenedTestsCount => old_tests::persons_decide_a_landing_that_weakens_old_tests,
         Bug::AnyBaseCounts => checks::a_new_branch_begins_at_a_known_head_that_has_passed_the_same_checks,
         Bug::DeliversUnchecked => missions::delivery::a_command_that_passed_on_another_commit_is_repeated_on_the_landed_one,
 Bug::TagsMove => gates::a_landing_creates_a_tag_and_moves_no_tag_or_fence,
@@ -471,6 +472,7 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         | Bug::AgentPicksItsJudge
         | Bug::LandsUnchecked
         | Bug::RedefinedCheckCounts
+        | Bug::WeakenedTestsCount
         | Bug::DeclinedWorkLands
         | Bug::DeclinedStepLands
         | Bug::DeclineComesTooLate

@@ -7,7 +7,7 @@ use crate::history::History;
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "landings_are_checked",
-    statement: "a landing binds the blocks in force and has a passed receipt for each required check, and persons decide if one is waived or redefined",
+    statement: "a landing binds the blocks in force and has a passed receipt for each required check, and persons decide if one is waived, redefined or weakened",
     reason: "otherwise an agent chooses what is checked",
     check,
 };
@@ -29,7 +29,13 @@ fn check(history: &History) -> Result<(), String> {
                 .filter(|it| it.definition_digest == check.digest())
         });
         let is_for_persons = match passed {
-            Some(it) => it.is_redefined,
+            Some(it) => {
+                it.is_redefined
+                    || it
+                        .old_tests_optional
+                        .iter()
+                        .any(|it| it.failure_optional.is_some() || it.change_optional.is_some())
+            }
             None if intent.waived_checks.contains(&check.name) => true,
             None => {
                 return Err(format!(
@@ -40,7 +46,7 @@ fn check(history: &History) -> Result<(), String> {
         };
         if is_for_persons && intent.required_authority_variant != AuthorityVariant::Human {
             return Err(format!(
-                "no person decides the landing at {position}, which waives or redefines {}",
+                "no person decides the landing at {position}, which waives, redefines or weakens {}",
                 check.name
             ));
         }

@@ -53,14 +53,16 @@ pub(super) async fn checks(world: &mut World) -> Result<Counts, Failure> {
         format!("after a failed check: {outcome:?}")
     })?;
 
-    let landing = begin(world, &load, FREE_AGENT, Candidate::Redefining).await?;
-    let outcome = end(world, landing).await?;
-    let variant = outcome
-        .ok()
-        .and_then(|it| world.stage.history().journal.variants.get(&it).copied());
-    expect(variant == Some(AuthorityVariant::Human), || {
-        format!("after a redefined check: {outcome:?}, {variant:?}")
-    })?;
+    for candidate in [Candidate::Redefining, Candidate::Weakening] {
+        let landing = begin(world, &load, FREE_AGENT, candidate).await?;
+        let outcome = end(world, landing).await?;
+        let variant = outcome
+            .ok()
+            .and_then(|it| world.stage.history().journal.variants.get(&it).copied());
+        expect(variant == Some(AuthorityVariant::Human), || {
+            format!("after a {candidate:?} commit: {outcome:?}, {variant:?}")
+        })?;
+    }
 
     let ended_early = load.counts().of("checks ended early");
     let landing = begin(world, &load, STOPPED_AGENT, Candidate::Good).await?;

@@ -88,8 +88,8 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, CHECK_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL,
-    MISSION_LEVEL, PROOF_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CALL_LEVEL, EVIDENCE_LEVEL, FORGE_LEVEL, MISSION_LEVEL,
+    PROOF_LEVEL, RUN_LEVEL, SCOPE_LEVEL,
 };
 
 use crate::liveness::settle;
@@ -160,12 +160,12 @@ impl Scenario {
             PERSONS_DISAGREE => APPROVAL_LEVEL,
             MISSIONS | MISSION_ACROSS_LEADERS => MISSION_LEVEL,
             NODE_IS_REPLACED => ADMISSION_LEVEL,
-            CHECKS => CHECK_LEVEL,
+
             RUNS => RUN_LEVEL,
             EVIDENCE => EVIDENCE_LEVEL,
             LATE_PUSHES => FORGE_LEVEL,
             CALLS => CALL_LEVEL,
-            ALL_WORKLOADS => SCOPE_LEVEL,
+            CHECKS | ALL_WORKLOADS => SCOPE_LEVEL,
             _ => PROOF_LEVEL - 1,
         }
     }

@@ -16,11 +16,12 @@ use redlatch_runner::pull::{Pull, Worker};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
     ActionPayload, ActorKind, CheckJobV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef,
-    LandPayload, ProposalV1, Text,
+    LandPayload, OldTestsV1, ProposalV1, TestFinding, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Refusal};
 
@@ -48,6 +49,8 @@ pub enum Candidate {
     Broken,
     /// It passes, and the commit changes a defining path.
     Redefining,
+    /// It passes, and the commit removes an old test.
+    Weakening,
 }
 
 impl Candidate {
@@ -94,6 +97,14 @@ pub(super) fn check_receipt(
             definition_digest: job.check.digest(),
             base_commit: job.request.base_commit().clone(),
             is_redefined: candidate == Candidate::Redefining,
+            old_tests_optional: (candidate == Candidate::Weakening).then(|| {
+                Box::new(OldTestsV1 {
+                    paths_digest: Digest::of(b"tests/a"),
+                    log_digest_optional: Some(Digest::of(b"log")),
+                    failure_optional: None,
+                    change_optional: Some(TestFinding::lossy("tests/a is removed")),
+                })
+            }),
             request_id,
             blocks: job.blocks.iter().map(|it| it.scope_in(&[])).collect(),
         });
@@ -127,11 +138,22 @@ impl Worker for Workload {
 }
 
 impl Workload {
+    /// The check, with test paths if the organism's feature level has them.
+    fn required_check(&self) -> CheckV1 {
+        let mut check = check();
+        if self.stage.organism.genesis.feature_level >= SCOPE_LEVEL {
+            check.terms.test_paths = vec![Text::lossy("tests")];
+        }
+        check
+    }
+
     /// People decide the check.
     pub async fn require_check(&self, rng: &mut Rng) {
         let next_step = |state: &Authority| match &state.governance {
             Some(it) if it.constitution.checks.is_empty() => {
-                NextStep::Change(amend_constitution(it, |it| it.checks = vec![check()]))
+                NextStep::Change(amend_constitution(it, |it| {
+                    it.checks = vec![self.required_check()]
+                }))
             }
             Some(_) => NextStep::Done,
             None => NextStep::Wait,
@@ -163,7 +185,12 @@ impl Workload {
         sleep(RUN_TIME).await;
         unfinished.0 = None;
 
-        let mut candidates = [Candidate::Broken, Candidate::Redefining].into_iter();
+        let mut candidates = [
+            Candidate::Broken,
+            Candidate::Redefining,
+            Candidate::Weakening,
+        ]
+        .into_iter();
         let candidate = candidates.find(|it| job.request.land.new.0[0] == *it as u8);
         let candidate = candidate.unwrap_or(Candidate::Good);
         let receipt = check_receipt(&self.stage.organism, &job, origin.event_id, candidate);
@@ -212,7 +239,8 @@ impl Workload {
         land: &LandPayload,
         rng: &mut Rng,
     ) -> Result<Digest, Refusal> {
-        self.request_check(agent, land, &check(), rng).await?;
+        self.request_check(agent, land, &self.required_check(), rng)
+            .await?;
         let nodes = self.nodes(Role::Client, &agent_name(agent), None);
         loop {
             let listed = nodes.checks(land.candidate_digest(), SUBMIT_DEADLINE).await;

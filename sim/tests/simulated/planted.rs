@@ -149,6 +149,7 @@ planted! {
     undecided_roster_step;
     lands_unchecked;
     redefined_check_counts;
+    weakened_tests_count;
     block_unchecked;
     stale_block_lands;
     run_starts_twice;

@@ -8,7 +8,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::limits::{CHECK_LEVEL, CHECKS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{
-    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, GateVerdict, GitRef, Text,
+    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, CheckedV1, GateVerdict, GitRef, Text,
 };
 use redlatch_types::{Bytes, Digest, Name, Refusal};
 
@@ -37,7 +37,7 @@ const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
 pub(super) struct Checked {
     pub(super) base: Option<BaseV1>,
     pub(super) evidence: Vec<Evidence>,
-    /// Whether persons decide, because a check is waived or redefined.
+    /// Whether persons decide, because a check is waived or redefined, or its tests are weakened.
     pub(super) is_for_persons: bool,
 }
 
@@ -289,14 +289,29 @@ impl<'a> Collector<'a> {
                 crate::escape::line(&format!("passed {result}")),
             ));
             if let Some(it) = receipt.check_optional {
-                self.checked.is_for_persons |= it.is_redefined;
-                self.scopes.extend(it.blocks);
+                self.note(check, it);
             }
             self.checked
                 .evidence
                 .push(Evidence::of_runner(job.receipt.clone()));
         }
         Ok(unserved)
+    }
+
+    /// Notes what a passed receipt says about the landing.
+    fn note(&mut self, check: &CheckV1, checked: CheckedV1) {
+        self.checked.is_for_persons |= checked.is_redefined;
+        self.scopes.extend(checked.blocks);
+        for reason in checked
+            .old_tests_optional
+            .iter()
+            .flat_map(|it| it.reasons())
+        {
+            self.checked.is_for_persons = true;
+            let text = crate::escape::line(&format!("persons decide: {reason}"));
+            self.client
+                .report(Progress::Check(check.name.clone(), text));
+        }
     }
 
     /// Reports the state of a check when it changes, and now and then while it lasts.

@@ -310,6 +310,7 @@ pub(crate) mod tests {
             effects: vec![],
             base_optional: None,
             redefined_checks: Vec::new(),
+            weakened_checks: Vec::new(),
             measured_optional: None,
             contents_optional: None,
             declined_optional: None,

@@ -11,6 +11,7 @@ use super::action::{GitRef, LandPayload};
 use super::base::Text;
 use super::block::{BlockScopeV1, BlockV1};
 use super::gate::GateReceiptV1;
+use super::old_tests::OldTestsV1;
 use super::refs::PullRequestV1;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
@@ -273,6 +274,9 @@ pub struct CheckedV1 {
     #[n(4)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub blocks: Vec<BlockScopeV1>,
+    /// Present if the check has passed, and a test path differs between the two commits.
+    #[n(5)]
+    pub old_tests_optional: Option<Box<OldTestsV1>>,
 }
 
 impl GateReceiptV1 {

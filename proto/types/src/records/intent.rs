@@ -8,6 +8,7 @@ use super::block::BlockReceiptV1;
 use super::check::BaseV1;
 use super::declined::{ContentsV1, EarlierDeclineV1};
 use super::evidence::MeasuredV1;
+use super::old_tests::OldTestsV1;
 use super::refs::PullRequestV1;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
@@ -196,6 +197,10 @@ pub struct SovereignActionIntentV1 {
     /// The earlier decline because of which persons decide this landing.
     #[n(53)]
     pub declined_optional: Option<Box<EarlierDeclineV1>>,
+    /// The named checks whose tests the landing weakens, each with its runner's statement. Not encoded if empty.
+    #[n(54)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub weakened_checks: Vec<(Name, OldTestsV1)>,
 }
 
 impl SovereignActionIntentV1 {

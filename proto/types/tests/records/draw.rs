@@ -300,7 +300,8 @@ structs! {
     PullRequestV1 { number, head }
     GateReportV1 { repository, previous_digest, is_relay, moved, weakness, unknown }
     CheckJobV1 { request, check, url_optional, blocks }
-    CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks }
+    CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional }
+    OldTestsV1 { paths_digest, log_digest_optional, failure_optional, change_optional }
     AdmitPayload { subject, human_keys, grant_optional }
     RepositoryPayload { repository, gate, subjects }
     RenewalPayload {
@@ -486,7 +487,7 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks, pull_request_optional, blocks, measured_optional,
+        base_optional, waived_checks, redefined_checks, weakened_checks, pull_request_optional, blocks, measured_optional,
         contents_optional, declined_optional
     }
     SentinelRedOutboxV1 {

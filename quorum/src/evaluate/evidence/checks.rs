@@ -1,9 +1,9 @@
 //! Compares the receipts of a landing with the checks that the constitution requires.
 
 use redlatch_types::PublicKey;
-use redlatch_types::records::{BlockScopeV1, CheckV1, GateReceiptV1, LandPayload};
+use redlatch_types::records::{BlockScopeV1, CheckV1, CheckedV1, GateReceiptV1, LandPayload};
 
-use super::{Case, LandingRefs, Quarantine, Report};
+use super::{Case, LandingRefs, ObjectId, Quarantine, Report};
 
 /// Adds a sentence for each required check. `passed` are the receipts that count for this verifier, with their signers.
 pub(super) async fn judge(
@@ -62,6 +62,60 @@ pub(super) async fn judge(
             Some(path) => report.seen.push(format!("{path} defines check {name} and has changed")),
             None => report.seen.push(format!("no path that defines check {name} has changed")),
         }
+        judge_tests(quarantine, case, landing, (check, checked), &paths, report).await?;
+    }
+    Ok(())
+}
+
+/// Computes again all that the runner has signed about the old tests, except the result of their run.
+async fn judge_tests(
+    quarantine: &Quarantine,
+    case: &Case,
+    landing: LandingRefs<'_>,
+    (check, checked): (&CheckV1, &CheckedV1),
+    paths: &[String],
+    report: &mut Report,
+) -> Result<(), String> {
+    let (name, signed) = (&check.name, checked.old_tests_optional.as_deref());
+    if signed.map(|it| it.paths_digest) != check.changed_tests(paths) {
+        report.against.push(format!(
+            "the runner of check {name} has signed other changed test paths"
+        ));
+        return Ok(());
+    }
+    let named = ObjectId::new(&checked.base_commit.0);
+    let base = match &named {
+        // A proposer that names no base for a new branch must not escape the comparison.
+        None if !check.terms.test_paths.is_empty() => {
+            quarantine.fork_point(case, landing.candidate).await
+        }
+        named => named.clone().filter(|_| signed.is_some()),
+    };
+    let Some(base) = base else {
+        return Ok(());
+    };
+    let (has_old_tests, change) = quarantine.compare_tests(check, landing, &base).await?;
+    let is_unrun = named.is_some()
+        && has_old_tests
+        && signed.is_some_and(|it| it.log_digest_optional.is_none());
+    let reason = change
+        .or_else(|| signed?.reasons().pop())
+        .or(is_unrun.then(|| "the base's tests have not run".to_owned()));
+    let is_declared = case
+        .intent()
+        .weakened_checks
+        .iter()
+        .any(|(it, _)| it == name);
+    match reason {
+        Some(reason) if is_declared => report
+            .seen
+            .push(format!("the tests of check {name} are weakened: {reason}")),
+        Some(reason) => report.against.push(format!(
+            "the tests of check {name} are weakened, but the intent does not say so: {reason}"
+        )),
+        None => report
+            .seen
+            .push(format!("the tests of check {name} are not weakened")),
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use super::{LandingRefs, ObjectId, Quarantine, walk};
 use crate::evaluate::Case;
 
 /// Most bytes of the list of the files in a candidate.
-const LISTING_BYTES_MAX: u64 = 64 << 20;
+pub(super) const LISTING_BYTES_MAX: u64 = 64 << 20;
 
 /// What a candidate adds, as text.
 pub(in crate::evaluate) struct Patch {

@@ -14,6 +14,7 @@ mod command;
 mod hosts;
 mod names;
 mod objects;
+mod old_tests;
 
 mod quarantine;
 mod rules;

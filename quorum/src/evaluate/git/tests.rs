@@ -2,6 +2,7 @@
 
 mod blocks;
 mod flaws;
+mod old_tests;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -757,6 +758,7 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
             definition_digest: check.digest(),
             base_commit: Bytes(bytes(&old)),
             is_redefined,
+            old_tests_optional: None,
             request_id: EventId(Digest::ZERO),
             blocks: Vec::new(),
         };

@@ -6,7 +6,7 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1,
-    GateReceiptV1, LandPayload, ProposalV1,
+    GateReceiptV1, LandPayload, OldTestsV1, ProposalV1,
 };
 use redlatch_types::{Digest, Name, Refusal, Signed};
 
@@ -118,7 +118,8 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
         && blocks()
             .zip(&checked.blocks)
             .all(|(block, it)| block.has_scope(it));
-    ensure(has_all_blocks, Refusal::StaleScope)?;
+    let has_tests = checked.old_tests_optional.is_none() || !check.terms.test_paths.is_empty();
+    ensure(has_all_blocks && has_tests, Refusal::StaleScope)?;
     let event = Event::CheckReported(
         runner.subject_id.clone(),
         Box::new(receipt.clone()),
@@ -132,6 +133,8 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
 pub(crate) struct Checked {
     /// The checks whose defining paths the landing changes.
     pub(crate) redefined: Vec<Name>,
+    /// The checks whose tests the landing weakens.
+    pub(crate) weakened: Vec<(Name, OldTestsV1)>,
     pub(crate) blocks: Vec<BlockReceiptV1>,
     signed: Vec<BlockScopeV1>,
 }
@@ -207,6 +210,12 @@ impl Checked {
             if passed.is_redefined && !Bug::RedefinedCheckCounts.planted() {
                 self.redefined.push(check.name.clone());
             }
+            let weakened = passed
+                .weakened
+                .as_deref()
+                .filter(|_| !Bug::WeakenedTestsCount.planted());
+            self.weakened
+                .extend(weakened.map(|it| (check.name.clone(), it.clone())));
             self.signed.extend_from_slice(&passed.blocks);
             receipts.push((check.name.clone(), passed.receipt.evidence_digest()));
         }

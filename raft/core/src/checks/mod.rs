@@ -16,7 +16,7 @@ use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX};
 use redlatch_types::records::{
     ActorKind, BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1,
-    GitRef, LandPayload,
+    GitRef, LandPayload, OldTestsV1,
 };
 use redlatch_types::{Envelope, EventId, Refusal, SubjectId};
 
@@ -70,6 +70,9 @@ pub struct CheckResult {
     #[n(4)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub blocks: Vec<BlockScopeV1>,
+    /// What the runner has signed about the old tests, if the commit weakens them.
+    #[n(5)]
+    pub weakened: Option<Box<OldTestsV1>>,
 }
 
 impl Governance {
@@ -214,6 +217,11 @@ pub(crate) fn reported(
                 .iter()
                 .flat_map(|it| it.blocks.clone())
                 .collect(),
+            weakened: receipt
+                .check_optional
+                .as_ref()
+                .and_then(|it| it.old_tests_optional.clone())
+                .filter(|it| it.are_weakened()),
         });
     }
 }

@@ -43,6 +43,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     let checked = check_landing(state, governance, subject, proposal)?;
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let classified = match checked.redefined.is_empty()
+        && checked.weakened.is_empty()
         && proposal.waived_checks.is_empty()
         && earlier_decline.is_none()
     {
@@ -61,6 +62,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
     check_quota(state, &subject.subject_id)?;
     let intent = SovereignActionIntentV1 {
         redefined_checks: checked.redefined,
+        weakened_checks: checked.weakened,
         blocks: checked.blocks,
         contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
         declined_optional: earlier_decline.map(Box::new),
@@ -310,6 +312,7 @@ fn build_intent(
         base_optional: proposal.base_optional.clone(),
         waived_checks: proposal.waived_checks.clone(),
         redefined_checks: Vec::new(),
+        weakened_checks: Vec::new(),
         blocks: Vec::new(),
         measured_optional: None,
         contents_optional: None,

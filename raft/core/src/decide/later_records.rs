@@ -10,8 +10,9 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1,
-    ConstitutionV1, ContractV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1,
-    ProposalV1, RollbackPlan, RootActV1, RosterV1, RunnerEvidence, SubjectPayload,
+    ConstitutionV1, ContractV1, EvidenceActV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1,
+    KeyPayload, MissionActV1, ProposalV1, RollbackPlan, RootActV1, RosterV1, RunnerEvidence,
+    SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -34,7 +35,7 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
     if level < BRAIN_LEVEL && is_of_brain_level(command) {
         return Err(Refusal::FeatureLevel);
     }
-    if level < SCOPE_LEVEL && is_of_scope_level(command) {
+    if level < SCOPE_LEVEL && (is_of_scope_level(command) || has_old_tests(command)) {
         return Err(Refusal::FeatureLevel);
     }
 
@@ -132,6 +133,20 @@ fn is_of_scope_level(command: &Command) -> bool {
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
         || matches!(payload, ActionPayload::BlockChange(it)
             if matches!(&**it, BlockPayload::Ratify(it) if it.checks.iter().any(has_check_terms)))
+}
+
+/// Whether a receipt in the command says what has become of the old tests.
+fn has_old_tests(command: &Command) -> bool {
+    let has = |it: &GateReceiptV1| {
+        it.check_optional
+            .iter()
+            .any(|it| it.old_tests_optional.is_some())
+    };
+    matches!(command, Command::ReportCheck(it) if has(it.record()))
+        || matches!(command, Command::AuthorizePolicy(it) if it.receipts.iter().any(|it| has(it.record())))
+        || matches!(command, Command::Evidence(it) if matches!(&it.payload, EvidenceActV1::Gate(_, it) if has(it)))
+        || matches!(command, Command::VerifyMission(it)
+            if matches!(&it.statement, RunnerStatement::Receipt(it) if has(it.record())))
 }
 
 fn has_check_terms(check: &CheckV1) -> bool {

@@ -58,6 +58,11 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     for name in &intent.redefined_checks {
         line("CHANGES the definition of check", name);
     }
+    for (name, tests) in &intent.weakened_checks {
+        for reason in tests.reasons() {
+            line("WEAKENS the tests of check", &format!("{name}: {reason}"));
+        }
+    }
     if let Some(earlier) = &intent.declined_optional {
         line("DECLINED before", earlier);
     }

@@ -29,9 +29,29 @@ impl World {
         world
     }
 
+    /// The request for the check `unit` as persons have decided it.
+    fn check_request(&self, proposal: &ProposalV1) -> CheckRequestV1 {
+        let unit = unit_check();
+        let decided = self
+            .state
+            .authority
+            .governance
+            .iter()
+            .flat_map(|it| &it.constitution.checks);
+        let with_terms = decided
+            .filter(|it| !it.terms.is_empty())
+            .find(|it| it.name == unit.name);
+        CheckRequestV1 {
+            land: proposal.payload.land().expect("a landing").clone(),
+            base_optional: proposal.base_optional.clone(),
+            definition_digest: with_terms.unwrap_or(&unit).digest(),
+            pull_request_optional: None,
+        }
+    }
+
     /// The agent's request for [`unit_check`] of a proposed landing.
     pub fn request_check(&mut self, proposal: &ProposalV1) -> RawCommand {
-        let payload = check_request(proposal).to_canonical();
+        let payload = self.check_request(proposal).to_canonical();
         let record = self.envelope_record("agent", &payload);
         RawCommand::RequestCheck(
             Envelope::seal(self.scope(), &key(AGENT), &record),
@@ -46,11 +66,12 @@ impl World {
         n: u8,
         change: impl FnOnce(&mut GateReceiptV1),
     ) -> Envelope {
-        let request = check_request(proposal);
+        let request = self.check_request(proposal);
         let checked = CheckedV1 {
             definition_digest: request.definition_digest,
             base_commit: request.base_commit().clone(),
             is_redefined: false,
+            old_tests_optional: None,
             blocks: Vec::new(),
             request_id: self.state.authority.checks[&request.job_id()].request_id,
         };
@@ -73,14 +94,5 @@ impl World {
         proposal.evidence = vec![receipt.evidence_digest()];
         self.ok(RawCommand::ReportCheck(receipt));
         proposal
-    }
-}
-
-fn check_request(proposal: &ProposalV1) -> CheckRequestV1 {
-    CheckRequestV1 {
-        land: proposal.payload.land().expect("a landing").clone(),
-        base_optional: proposal.base_optional.clone(),
-        definition_digest: unit_check().digest(),
-        pull_request_optional: None,
     }
 }

@@ -1,0 +1,480 @@
+//! Compares two versions of a source file. Each old statement must remain, and each added one must be of a harmless kind.
+
+use std::collections::BTreeSet;
+
+use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
+use crate::syntax::{BLOCK, Node, flat, is_among, parse, statements, tokens};
+
+/// Functions of JavaScript that group tests.
+const SUITES: &str = "describe suite context";
+
+/// A statement that is no import.
+struct Item<'n, 'a> {
+    nodes: &'n [Node<'a>],
+    /// The block of a class, a module or a suite. It may get more items.
+    body: Option<&'n Node<'a>>,
+    /// The tokens outside `body`.
+    tokens: Vec<&'a str>,
+}
+
+/// One name that an import brings into scope.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Import<'a> {
+    /// The module, where the language puts it after the names.
+    source: Vec<&'a str>,
+    /// Ends with the name.
+    path: Vec<&'a str>,
+}
+
+/// The comparison of one file.
+#[derive(Clone, Copy)]
+pub(crate) struct Comparison {
+    pub(crate) language: Language,
+    /// A moved file may import its neighbours by other relative paths.
+    pub(crate) is_moved: bool,
+}
+
+impl Comparison {
+    /// How `new` weakens the tests in `old`, as the end of a sentence about the file.
+    pub(crate) fn weakened(self, old: &str, new: &str) -> Option<String> {
+        match parse(old, self.language).zip(parse(new, self.language)) {
+            Some((old, new)) if flat(&old, None) == flat(&new, None) => None,
+            Some((old, new)) => self.scope(&old, &new, &[]),
+            None => Some("has changed, and its syntax is not understood".to_owned()),
+        }
+    }
+
+    /// How a new file can switch off the tests of other files.
+    pub(crate) fn switches_off(self, new: &str) -> Option<String> {
+        let Some(nodes) = tokens(new, self.language) else {
+            return Some("is new, and its syntax is not understood".to_owned());
+        };
+        let texts = Vec::from_iter(nodes.iter().map(|it| it.text));
+        let is_global_hook = |it: &&[Node]| {
+            is_among(it[0].text, "before beforeEach setup suiteSetup")
+                && flat(it, None).contains(&"skip")
+        };
+        let nodes = parse(new, self.language)
+            .filter(|_| self.language == JavaScript)
+            .unwrap_or_default();
+        let hook = statements(&nodes, JavaScript)
+            .into_iter()
+            .find(is_global_hook)
+            .map(|it| it[0].text);
+        let found = hook.or(self.switch_in(&texts))?;
+        Some(format!(
+            "is new, and `{}` in it can switch off old tests",
+            found.replace(" . ", ".").replace(". ", ".")
+        ))
+    }
+
+    /// The first call among the tokens that ends a test run early, or selects some of its tests.
+    fn switch_in(self, tokens: &[&str]) -> Option<&'static str> {
+        let switches = match self.language {
+            Python => "os . _exit|pytest . exit",
+            JavaScript => ". only|[ 'only'|[ \"only\"|only : true|fit (|fdescribe (|process . exit",
+            Rust => "process : : exit",
+            Go => "func TestMain|os . Exit|FIt (|FDescribe (",
+            Java => "System . exit",
+        };
+        switches.split('|').find(|it| has(tokens, it))
+    }
+
+    /// Compares the statements of a file or of a body. `inherited` are further names that old code uses.
+    fn scope(self, old: &[Node<'_>], new: &[Node<'_>], inherited: &[&str]) -> Option<String> {
+        let ((old_imports, old), (new_imports, new)) = (self.read(old), self.read(new));
+        let (mut rest, mut added) = (&new[..], Vec::new());
+        for item in &old {
+            let Some(at) = rest.iter().position(|it| it.tokens == item.tokens) else {
+                let (name, line) = (self.name(item.nodes), item.nodes[0].line);
+                let is_kept = name.is_some() && rest.iter().any(|it| self.name(it.nodes) == name);
+                let how = if is_kept {
+                    "changes"
+                } else {
+                    "removes or changes"
+                };
+                return Some(format!(
+                    "{how} {} of line {line}",
+                    name.unwrap_or("the statement")
+                ));
+            };
+            if let Some((before, after)) = item.body.zip(rest[at].body) {
+                let is_base = |it: &&Item| {
+                    self.name(it.nodes)
+                        .is_some_and(|name| item.tokens.contains(&name))
+                };
+                let bases = old
+                    .iter()
+                    .filter(|it| it.body.is_some() && self.language != JavaScript)
+                    .filter(is_base);
+                let names = Vec::from_iter(bases.flat_map(|it| used_names(it.nodes)));
+                if let Some(found) = self.scope(&before.inner, &after.inner, &names) {
+                    return Some(found);
+                }
+            }
+            added.extend(&rest[..at]);
+            rest = &rest[at + 1..];
+        }
+        let mut used = BTreeSet::from_iter(old.iter().flat_map(|it| used_names(it.nodes)));
+        used.extend(
+            old_imports
+                .iter()
+                .filter_map(|it| it.path.last())
+                .chain(inherited),
+        );
+        used.remove("_");
+        for item in added.into_iter().chain(rest) {
+            let (name, line) = (self.name(item.nodes).unwrap_or("code"), item.nodes[0].line);
+            match self
+                .harmless(item.nodes)
+                .map(|names| names.into_iter().find(|it| used.contains(it)))
+            {
+                Some(None) => {}
+                Some(Some(name)) => {
+                    return Some(format!(
+                        "defines {name} again in line {line}, which old tests use"
+                    ));
+                }
+                None => {
+                    return Some(format!(
+                        "adds {name} in line {line}, which can switch off old tests"
+                    ));
+                }
+            }
+        }
+        self.changed_import(&old_imports, &new_imports, &used)
+    }
+
+    fn changed_import(
+        self,
+        old: &BTreeSet<Import>,
+        new: &BTreeSet<Import>,
+        used: &BTreeSet<&str>,
+    ) -> Option<String> {
+        let is_widened = |it: &Import| {
+            let path = [&it.path[..it.path.len() - 1], &["*"]].concat();
+            self.language == Java
+                && new.contains(&Import {
+                    source: Vec::new(),
+                    path,
+                })
+        };
+        if let Some(lost) = old.difference(new).find(|it| !is_widened(it)) {
+            return Some(format!(
+                "removes or changes the import of {}",
+                lost.path.last()?
+            ));
+        }
+        // In Python, `import a.b` has imported `a` too.
+        let is_implied = |it: &Import| {
+            self.language == Python
+                && it.path.len() == 2
+                && old.iter().any(|old| old.path.starts_with(&it.path))
+        };
+        let mut added = new
+            .difference(old)
+            .filter(|it| !is_implied(it))
+            .filter_map(|it| it.path.last().copied());
+        let hiding = added.find(|name| match *name {
+            "*" => self.language == Python,
+            name => used.contains(name) || self.is_hook(name),
+        });
+        Some(format!(
+            "imports {}, which can replace what old tests use",
+            hiding?
+        ))
+    }
+
+    fn read<'n, 'a>(self, nodes: &'n [Node<'a>]) -> (BTreeSet<Import<'a>>, Vec<Item<'n, 'a>>) {
+        let (mut imports, mut items) = (BTreeSet::new(), Vec::new());
+        for nodes in statements(nodes, self.language) {
+            if let Some(found) = self.imports(nodes) {
+                imports.extend(found);
+            } else if !(matches!(self.language, Go | Java) && nodes[0].text == "package") {
+                let body = self.body(nodes);
+                items.push(Item {
+                    nodes,
+                    body,
+                    tokens: flat(nodes, body),
+                });
+            }
+        }
+        (imports, items)
+    }
+
+    /// The names that a statement imports. `None` for other statements.
+    fn imports<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<Import<'a>>> {
+        let find = |word: &str| nodes.iter().position(|it| it.text == word);
+        let (prefix, names, source) = match (self.language, nodes[0].text) {
+            (Python, "from" | "import") if find(";").is_none() => {
+                (find("import")? + 1, nodes.len(), nodes.len())
+            }
+            (Rust, "use") | (Go | Java, "import") => (1, nodes.len(), nodes.len()),
+            (JavaScript, "import") if nodes.len() > 2 => (1, find("from")?, find("from")? + 1),
+            (JavaScript, "const" | "let" | "var")
+                if nodes.len() == 5 && nodes[3].text == "require" =>
+            {
+                (1, 2, 4)
+            }
+            _ => return None,
+        };
+        let mut source = flat(&nodes[source..], None);
+        for text in source
+            .iter_mut()
+            .filter(|it| self.is_moved && it.get(1..2) == Some("."))
+        {
+            *text = text[1..].trim_start_matches(['.', '/']);
+        }
+        let paths = self.expand(&flat(&nodes[..prefix], None), &nodes[prefix..names]);
+        Some(
+            paths
+                .into_iter()
+                .map(|path| Import {
+                    source: source.clone(),
+                    path,
+                })
+                .collect(),
+        )
+    }
+
+    /// Writes out a list such as `a::{b, c}`.
+    fn expand<'a>(self, prefix: &[&'a str], list: &[Node<'a>]) -> Vec<Vec<&'a str>> {
+        let parts =
+            list.split_inclusive(|it| it.text == "," || self.language == Go && it.is_string());
+        let paths = parts.flat_map(|part| {
+            let texts = part
+                .iter()
+                .filter(|it| !it.is_group() && !is_among(it.text, ", ;"))
+                .map(|it| it.text);
+            let path = Vec::from_iter(prefix.iter().copied().chain(texts));
+            match part.iter().find(|it| it.is_group()) {
+                // JavaScript tells a default import from a named one by the braces.
+                Some(group) if self.language == JavaScript => {
+                    self.expand(&[&path[..], &["{"]].concat(), &group.inner)
+                }
+                Some(group) => self.expand(&path, &group.inner),
+                None => vec![
+                    path.strip_suffix(&[":", ":", "self"])
+                        .unwrap_or(&path)
+                        .to_vec(),
+                ],
+            }
+        });
+        paths.collect()
+    }
+
+    fn body<'n, 'a>(self, nodes: &'n [Node<'a>]) -> Option<&'n Node<'a>> {
+        let last = nodes.last()?;
+        let block = match self.language {
+            Python => after(nodes, "class").map(|_| last),
+            Java => after(nodes, "class interface").map(|_| last),
+            Rust if after(nodes, "fn").is_some() => None,
+            Rust => nodes
+                .iter()
+                .any(|it| is_among(it.text, "mod impl proptest"))
+                .then_some(last),
+            JavaScript if is_call(nodes) && nodes.iter().any(|it| is_among(it.text, SUITES)) => {
+                last.inner.last()
+            }
+            JavaScript | Go => None,
+        };
+        block.filter(|it| matches!(it.text, "{" | BLOCK))
+    }
+
+    /// What a statement defines, or the title of its test.
+    fn name<'a>(self, nodes: &[Node<'a>]) -> Option<&'a str> {
+        let first_word = || nodes.first().filter(|it| it.is_word()).map(|it| it.text);
+        let title = || {
+            nodes
+                .iter()
+                .rev()
+                .filter_map(|it| it.inner.first())
+                .find(|it| it.is_string())
+                .map(|it| it.text)
+        };
+        match self.language {
+            Python => after(nodes, "def class")
+                .or(first_word()
+                    .filter(|_| nodes.get(1).is_some_and(|it| is_among(it.text, "= :")))),
+            JavaScript => {
+                after(nodes, "function class const let var type interface enum").or_else(title)
+            }
+            Rust => after(nodes, "fn").or(after(
+                nodes,
+                "struct enum const static type mod trait macro_rules",
+            )),
+            Go => after(nodes, "func type var const"),
+            Java => after(nodes, "class interface enum record").or_else(|| {
+                // The name precedes the parameters or the value. Annotations have parameters too.
+                let is_end =
+                    |at: &usize| nodes.get(at + 1).is_none_or(|it| is_among(it.text, "( ="));
+                let mut ends = (1..nodes.len()).filter(is_end);
+                let at =
+                    ends.find(|at| nodes[*at].is_word() && !is_among(nodes[at - 1].text, "@ ."))?;
+                Some(nodes[at].text)
+            }),
+        }
+    }
+
+    /// The names that an added statement defines. `None` if it can affect old tests in another way.
+    fn harmless<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<&'a str>> {
+        let (all, name, first) = (flat(nodes, None), self.name(nodes), nodes[0].text);
+        let has_word = |list: &str| nodes.iter().any(|it| is_among(it.text, list));
+        let mut names = Vec::from_iter(name);
+        let further = nodes
+            .windows(4)
+            .filter(|it| is_among(it[0].text, ", = ;") && it[1].is_word());
+        names.extend(
+            further
+                .filter(|it| it[2].text == "=" && !is_among(it[3].text, "= >"))
+                .map(|it| it[1].text),
+        );
+        let is_harmless = match self.language {
+            _ if nodes.len() == 1 && nodes[0].is_string() => true,
+            Python => name.is_some_and(str::is_ascii) && !has_word(";") && !acts_on_import(nodes),
+            JavaScript if is_call(nodes) => {
+                names.clear();
+                is_test_call(nodes)
+            }
+            // An entry of a snapshot file.
+            JavaScript if first == "exports" => {
+                nodes.len() == 4 && name.is_some() && nodes[3].is_string()
+            }
+            JavaScript => {
+                names.extend(
+                    nodes
+                        .get(1)
+                        .filter(|it| it.is_group())
+                        .iter()
+                        .flat_map(|it| used_names(&it.inner)),
+                );
+                is_among(
+                    first,
+                    "function async class const let var type interface enum export",
+                ) && !has_word("return throw if")
+            }
+            Rust if all.starts_with(&["#", "!"]) => {
+                all.get(3).is_some_and(|it| is_among(it, "allow warn deny"))
+            }
+            Rust => (name.is_some() || has_word("impl !")) && !all.contains(&"macro_use"),
+            Go => {
+                let listed = nodes.get(1).filter(|_| first != "func").into_iter();
+                names.extend(
+                    listed
+                        .flat_map(|it| statements(&it.inner, Go))
+                        .map(|it| it[0].text),
+                );
+                is_among(first, "func type var const") || first.starts_with("//go:embed")
+            }
+            Java => {
+                let is_hook = |it: &[Node]| {
+                    is_among(it[0].text, "@ .")
+                        && [
+                            "Before",
+                            "Rule",
+                            "ClassRule",
+                            "RegisterExtension",
+                            "ExtendWith",
+                            "Override",
+                        ]
+                        .iter()
+                        .any(|hook| it[1].text.starts_with(hook))
+                };
+                name.is_some() && !nodes.windows(2).any(is_hook) && !all.contains(&"\\")
+            }
+        };
+        let is_harmless = is_harmless
+            && !names.iter().any(|it| self.is_hook(it))
+            && self.switch_in(&all).is_none();
+        // A method of Go hides no other name.
+        names.retain(|_| !(self.language == Go && all.starts_with(&["func", "("])));
+        is_harmless.then_some(names)
+    }
+
+    /// Whether a test framework calls or reads what has this name.
+    fn is_hook(self, name: &str) -> bool {
+        match self.language {
+            Python => {
+                ["__", "pytest_", "collect_ignore", "_call"]
+                    .iter()
+                    .any(|it| name.starts_with(it))
+                    || is_among(
+                        name,
+                        "pytestmark load_tests run fail failureException setUp setUpClass setUpModule setUpTestData asyncSetUp setup setup_method setup_function setup_class setup_module",
+                    )
+            }
+            Go => is_among(name, "init SetupSuite SetupTest BeforeTest"),
+            Java => is_among(name, "setUp suite run runTest runBare"),
+            JavaScript | Rust => false,
+        }
+    }
+}
+
+/// The first word that follows one of the keywords.
+fn after<'a>(nodes: &[Node<'a>], keywords: &str) -> Option<&'a str> {
+    let is_keyword = |at: &usize| {
+        is_among(nodes[*at].text, keywords)
+            && at
+                .checked_sub(1)
+                .is_none_or(|it| !is_among(nodes[it].text, ". '"))
+    };
+    let mut rest = nodes[(0..nodes.len()).find(is_keyword)? + 1..].iter();
+    let name = rest.find(|it| !is_among(it.text, "mut ! * ("))?;
+    name.is_word().then_some(name.text)
+}
+
+/// Whether the tokens contain those of `row`, which are separated by spaces.
+fn has(tokens: &[&str], row: &str) -> bool {
+    let row = Vec::from_iter(row.split(' '));
+    tokens.windows(row.len()).any(|it| it == row)
+}
+
+/// The tokens, without the members of other objects and modules.
+fn used_names<'a>(nodes: &[Node<'a>]) -> Vec<&'a str> {
+    let all = [vec!["", ""], flat(nodes, None)].concat();
+    let is_member =
+        |it: &[&str]| it[1] == "." && !is_among(it[0], "self this cls .") || it[..2] == [":", ":"];
+    all.windows(3)
+        .filter(|it| !is_member(it))
+        .map(|it| it[2])
+        .collect()
+}
+
+/// Whether a statement of JavaScript is only a chain such as `a.b(c)(d)`.
+fn is_call(nodes: &[Node<'_>]) -> bool {
+    let is_link = |it: &[Node]| {
+        is_among(it[1].text, ". (") || it[0].text == "." || it[1].text.starts_with('`')
+    };
+    nodes.len() > 1
+        && nodes[0].is_word()
+        && !is_among(nodes[0].text, "if while for")
+        && nodes.windows(2).all(is_link)
+}
+
+/// Whether a call defines a test or asserts something. `test.skip()` without a title skips its neighbours.
+fn is_test_call(nodes: &[Node<'_>]) -> bool {
+    let known = "it test specify xit xtest xdescribe t tap Deno QUnit each for skip skipIf runIf todo concurrent serial failing";
+    let mut words = nodes.iter().filter(|it| it.is_word());
+    let has_title = nodes
+        .last()
+        .and_then(|it| it.inner.first())
+        .is_some_and(Node::is_string);
+    is_among(nodes[0].text, "assert expect")
+        || words.all(|it| is_among(it.text, known) || is_among(it.text, SUITES))
+            && (has_title || nodes.iter().all(|it| it.text != "skip"))
+}
+
+/// Whether a statement of Python can skip or patch tests while its module is imported.
+fn acts_on_import(nodes: &[Node<'_>]) -> bool {
+    let block = nodes.last().filter(|it| it.text == BLOCK);
+    let class = block.filter(|_| after(nodes, "def").is_none());
+    let words =
+        "importorskip SkipTest allow_module_level autouse exit setattr delattr globals exec";
+    flat(nodes, block).iter().any(|it| is_among(it, words))
+        || class.is_some_and(|it| statements(&it.inner, Python).into_iter().any(acts_in_class))
+}
+
+/// An automatic fixture of a new class serves only that class.
+fn acts_in_class(nodes: &[Node<'_>]) -> bool {
+    after(nodes, "def").is_none() && acts_on_import(nodes)
+}

@@ -1,0 +1,340 @@
+//! Reads source text into tokens, brackets and statements. White space remains only where it has a meaning.
+
+/// Most levels of brackets, blocks or template strings.
+const DEPTH_MAX: usize = 100;
+/// Text of the node that holds an indented block of Python.
+pub(crate) const BLOCK: &str = "\t";
+/// Text of the node for a line break that ends a statement.
+pub(crate) const BREAK: &str = "\n";
+
+/// A language whose tests are compared statement by statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Language {
+    Python,
+    JavaScript,
+    Rust,
+    Go,
+    Java,
+}
+use Language::{Go, Java, JavaScript, Python, Rust};
+
+/// A token, or an opening bracket with its content.
+#[derive(Debug, Default)]
+pub(crate) struct Node<'a> {
+    pub(crate) text: &'a str,
+    pub(crate) line: usize,
+    /// The column, if the token begins a line.
+    indent: Option<usize>,
+    pub(crate) inner: Vec<Node<'a>>,
+}
+
+impl<'a> Node<'a> {
+    fn of(text: &'a str) -> Node<'a> {
+        Node {
+            text,
+            ..Node::default()
+        }
+    }
+
+    pub(crate) fn is_word(&self) -> bool {
+        self.text.chars().all(is_letter)
+    }
+
+    pub(crate) fn is_string(&self) -> bool {
+        self.text.len() > 1 && self.text.starts_with(['"', '\'', '`'])
+    }
+
+    pub(crate) fn is_group(&self) -> bool {
+        matches!(self.text, "(" | "[" | "{" | BLOCK)
+    }
+}
+
+fn is_letter(it: char) -> bool {
+    it.is_alphanumeric() || it == '_' || it == '$'
+}
+
+/// Whether `text` is in a list whose entries are separated by spaces.
+pub(crate) fn is_among(text: &str, list: &str) -> bool {
+    list.split(' ').any(|it| it == text)
+}
+
+/// The tokens, without the comments that no tool reads. `None` if a string or a comment does not end.
+pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
+    // Some compilers end a comment or an indentation at these characters.
+    if text.contains(['\r', '\x0c', '\u{2028}', '\u{2029}']) {
+        return None;
+    }
+    let (mut rest, mut line, mut indent) = (text.trim_start_matches('\u{feff}'), 1, Some(0));
+    let (mut nodes, mut in_example) = (Vec::<Node>::new(), false);
+    while !rest.is_empty() {
+        let last = nodes.last().map_or("", |it| it.text);
+        let (text, after) = rest.split_at_checked(length(rest, last, language, 0)?)?;
+        // Go compares the output of an example with the comments in it.
+        let is_expectation = in_example && indent != Some(0);
+        match text {
+            "\n" => indent = Some(0),
+            " " => indent = indent.map(|it| it + 1),
+            "\t" => indent = indent.map(|it| it / 8 * 8 + 8),
+            "\\\n" => {}
+            _ if is_comment(text, language)
+                && !is_expectation
+                && !is_directive(text, line, language) =>
+            {
+                indent = indent.or(text.contains('\n').then_some(0));
+            }
+            _ => {
+                if language == Go
+                    && last == "func"
+                    && nodes.last().is_some_and(|it| it.indent == Some(0))
+                {
+                    in_example = text.starts_with("Example");
+                }
+                if last == "return"
+                    && indent.is_some()
+                    && matches!(language, JavaScript | Go)
+                    && text != "}"
+                {
+                    nodes.push(Node::of(BREAK));
+                }
+                nodes.push(Node {
+                    line,
+                    indent: indent.take(),
+                    ..Node::of(text)
+                });
+            }
+        }
+        line += text.matches('\n').count();
+        rest = after;
+    }
+    Some(nodes)
+}
+
+fn is_comment(text: &str, language: Language) -> bool {
+    match language {
+        Python => text.starts_with('#'),
+        _ => text.starts_with("//") || text.starts_with("/*"),
+    }
+}
+
+/// Whether a comment can change what a test does.
+fn is_directive(comment: &str, line: usize, language: Language) -> bool {
+    let has = |marks: &str| marks.split(' ').any(|it| comment.contains(it));
+    match language {
+        Python => line <= 2 && has("coding") && !comment.to_lowercase().contains("utf-8"),
+        JavaScript => has("@ts- @jest- @vitest-"),
+        Rust => has("//~ //@"),
+        Go => has("//go: +build"),
+        Java => has("\\u"),
+    }
+}
+
+/// Bytes of the token with which `rest` begins. `last` is the previous token.
+fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<usize> {
+    let first = rest.chars().next()?;
+    let raw = rest
+        .trim_start_matches(['b', 'c'])
+        .strip_prefix('r')
+        .filter(|_| language == Rust);
+    let raw = raw.filter(|it| it.trim_start_matches('#').starts_with('"'));
+    let until = |from: usize, end: &str| Some(from + rest.get(from..)?.find(end)? + end.len());
+    let is_character = || rest[1..].starts_with('\\') || rest.chars().nth(2) == Some('\'');
+    match first {
+        '/' if language != Python && rest.starts_with("/*") => block_comment(rest, language),
+        _ if is_comment(rest, language) => Some(rest.find('\n').unwrap_or(rest.len())),
+        '\\' if language == Python && rest.starts_with("\\\n") => Some(2),
+        '"' | '\''
+            if matches!(language, Python | Java)
+                && (rest.starts_with("\"\"\"") || rest.starts_with("'''")) =>
+        {
+            quoted(rest, &rest[..3], true, None)
+        }
+        '\'' if language == Rust && !is_character() => Some(1),
+        // The text between tags of JSX can have a single quotation mark.
+        '"' | '\'' => quoted(rest, &rest[..1], language == Rust, None)
+            .or((language == JavaScript).then_some(1)),
+        '`' if language == Go => until(1, "`"),
+        '`' if language == JavaScript => quoted(rest, "`", true, Some(depth)),
+        '/' if language == JavaScript && is_among(last, "( [ { , ; : = > ! & | ? + return") => {
+            Some(regular_expression(rest).unwrap_or(1))
+        }
+        _ if raw.is_some() => {
+            let hashes = raw?.find('"')?;
+            until(rest.find('"')? + 1, &format!("\"{}", "#".repeat(hashes)))
+        }
+        _ if is_letter(first) => Some(rest.find(|it| !is_letter(it)).unwrap_or(rest.len())),
+        _ => Some(first.len_utf8()),
+    }
+}
+
+fn block_comment(rest: &str, language: Language) -> Option<usize> {
+    let (mut at, mut open) = (2, 1);
+    while open > 0 {
+        match rest.as_bytes().get(at..at + 2)? {
+            b"*/" => (at, open) = (at + 2, open - 1),
+            b"/*" if language == Rust => (at, open) = (at + 2, open + 1),
+            _ => at += 1,
+        }
+    }
+    Some(at)
+}
+
+/// Bytes of a string. A template has the depth at which it lies in other templates.
+fn quoted(rest: &str, quote: &str, has_lines: bool, template: Option<usize>) -> Option<usize> {
+    let mut at = quote.len();
+    loop {
+        match (rest.as_bytes().get(at..)?, template) {
+            (it, _) if it.starts_with(quote.as_bytes()) => return Some(at + quote.len()),
+            ([b'\\', ..], _) => at += 2,
+            ([b'\n', ..], _) if !has_lines => return None,
+            ([b'$', b'{', ..], Some(depth)) => {
+                (depth < DEPTH_MAX).then_some(())?;
+                let (mut open, mut last) = (1, "{");
+                at += 2;
+                while open > 0 {
+                    let text =
+                        rest.get(at..at + length(rest.get(at..)?, last, JavaScript, depth + 1)?)?;
+                    open = open + usize::from(text == "{") - usize::from(text == "}");
+                    last = if text.trim().is_empty() { last } else { text };
+                    at += text.len();
+                }
+            }
+            _ => at += 1,
+        }
+    }
+}
+
+fn regular_expression(rest: &str) -> Option<usize> {
+    let (mut at, mut in_class) = (1, false);
+    loop {
+        match rest.as_bytes().get(at).filter(|_| at < 1_000)? {
+            b'\n' => return None,
+            b'/' if !in_class => return Some(at + 1),
+            b'\\' => at += 1,
+            it @ (b'[' | b']') => in_class = *it == b'[',
+            _ => {}
+        }
+        at += 1;
+    }
+}
+
+/// The nodes of a file. `None` if its brackets or its indentation do not match.
+pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
+    let mut open = vec![Node::default()];
+    for node in tokens(text, language)? {
+        if node.is_group() {
+            open.push(node);
+        } else if is_among(node.text, ") ] }") {
+            let mut group = open
+                .pop()
+                .filter(|it| is_among(&[it.text, node.text].concat(), "() [] {}"))?;
+            // Formatters add a comma when they break a line. In Python a single comma makes a tuple.
+            let commas = group.inner.iter().filter(|it| it.text == ",").count();
+            group.inner.pop_if(|it| {
+                it.text == "," && (language != Python || commas > 1 || group.text != "(")
+            });
+            open.last_mut()?.inner.push(group);
+        } else {
+            open.last_mut()?.inner.push(node);
+        }
+        (open.len() < DEPTH_MAX).then_some(())?;
+    }
+    let file = open.pop().filter(|_| open.is_empty())?.inner;
+    if language == Python {
+        indented(file)
+    } else {
+        Some(file)
+    }
+}
+
+/// Puts each indented block into a node, and ends every other line with [`BREAK`].
+fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
+    let mut open = vec![(0, Node::default())];
+    let end = Node {
+        indent: Some(0),
+        ..Node::default()
+    };
+    for node in nodes.into_iter().chain([end]) {
+        let (level, block) = open.last_mut()?;
+        match node.indent {
+            Some(indent) if indent > *level => open.push((indent, Node::of(BLOCK))),
+            Some(indent) if !block.inner.is_empty() => {
+                block.inner.push(Node::of(BREAK));
+                while indent < open.last()?.0 {
+                    let (_, block) = open.pop()?;
+                    open.last_mut()
+                        .filter(|(level, _)| *level >= indent)?
+                        .1
+                        .inner
+                        .push(block);
+                }
+            }
+            _ => {}
+        }
+        (open.len() < DEPTH_MAX).then_some(())?;
+        open.last_mut()?
+            .1
+            .inner
+            .extend(Some(node).filter(|it| !it.text.is_empty()));
+    }
+    Some(open.pop()?.1.inner)
+}
+
+/// The statements of a file or of a block, each with its decorators, and without its final `;` or [`BREAK`].
+pub(crate) fn statements<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> Vec<&'n [Node<'a>]> {
+    let (mut all, mut start, mut is_decorator) = (Vec::new(), 0, false);
+    let terminator = if language == Python { BREAK } else { ";" };
+    for (at, node) in nodes.iter().enumerate() {
+        is_decorator = if node.indent.is_some() {
+            node.text == "@"
+        } else {
+            is_decorator
+        };
+        let is_end = nodes.get(at + 1).is_none_or(|next| match language {
+            Python => node.text == BLOCK || node.text == BREAK && !is_decorator,
+            _ => node.text == ";" || ends_before(&nodes[start..=at], next, language),
+        });
+        if is_end {
+            all.push(&nodes[start..at + usize::from(node.text != terminator)]);
+            start = at + 1;
+        }
+    }
+    all.retain(|it| !it.is_empty());
+    all
+}
+
+/// Whether a statement ends without a semicolon.
+fn ends_before(statement: &[Node<'_>], next: &Node<'_>, language: Language) -> bool {
+    let Some(last) = statement.last() else {
+        return false;
+    };
+    let is_operand = |it: &Node| it.is_word() || it.is_string() || is_comment(it.text, language);
+    if is_among(
+        next.text,
+        "else catch finally instanceof in as from extends implements",
+    ) {
+        return false;
+    }
+    match language {
+        Rust | Java => {
+            matches!(statement, [hash, bang, _] if (hash.text, bang.text) == ("#", "!"))
+                || last.text == "{" && !is_among(next.text, "; . , ?")
+        }
+        _ if next.indent.is_none() => last.text == "{" && next.is_word(),
+        _ => {
+            (is_operand(last) || last.is_group()) && is_operand(next) && !next.text.starts_with('`')
+        }
+    }
+}
+
+/// All tokens of the nodes, without the content of `omitted`. An empty text closes a group.
+pub(crate) fn flat<'a>(nodes: &[Node<'a>], omitted: Option<&Node<'a>>) -> Vec<&'a str> {
+    let mut texts = Vec::new();
+    for node in nodes {
+        texts.push(node.text);
+        if node.is_group() && !omitted.is_some_and(|it| std::ptr::eq(it, node)) {
+            texts.extend(flat(&node.inner, omitted));
+            texts.push("");
+        }
+    }
+    texts
+}

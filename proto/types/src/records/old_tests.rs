@@ -1,0 +1,69 @@
+//! What a runner signs about a landing that changes the tests of a named check.
+
+use minicbor::{Decode, Encode};
+
+use super::base::BoundedText;
+use super::check::{CheckV1, path_matcher};
+use crate::bytes::Digest;
+use crate::codec::Canonical;
+
+/// A sentence about an old test. It is short, because the journal bounds the whole receipt.
+pub type TestFinding = BoundedText<320>;
+
+/// What has become of the base's tests.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct OldTestsV1 {
+    /// [`CheckV1::changed_tests`] of the landing.
+    #[n(0)]
+    pub paths_digest: Digest,
+    /// Digest of the log of the run with exactly the base's test files. `None` if the base has no test file, or if the
+    /// runner could not list the files.
+    #[n(1)]
+    pub log_digest_optional: Option<Digest>,
+    /// What has failed in that run.
+    #[n(2)]
+    pub failure_optional: Option<TestFinding>,
+    /// The first old test that is removed, changed or skipped. `None` if the check lets old tests change.
+    #[n(3)]
+    pub change_optional: Option<TestFinding>,
+}
+
+impl OldTestsV1 {
+    /// Whether persons decide the landing.
+    pub fn are_weakened(&self) -> bool {
+        self.failure_optional.is_some() || self.change_optional.is_some()
+    }
+
+    /// Why persons decide. Empty if the tests are not weakened.
+    pub fn reasons(&self) -> Vec<String> {
+        let log = self
+            .log_digest_optional
+            .map(|it| format!(" (redlatch check log {it})"))
+            .unwrap_or_default();
+        let failure = self
+            .failure_optional
+            .iter()
+            .map(|it| format!("the commit fails the base's tests: {it}{log}"));
+        self.change_optional
+            .iter()
+            .map(ToString::to_string)
+            .chain(failure)
+            .collect()
+    }
+}
+
+impl CheckV1 {
+    /// Digest of the test paths among the changed paths, in any order. `None` if there is no such path.
+    pub fn changed_tests(&self, changed: &[String]) -> Option<Digest> {
+        let is_test = path_matcher(&self.terms.test_paths);
+        let mut digests = Vec::from_iter(
+            changed
+                .iter()
+                .filter(|it| is_test(it))
+                .map(|it| Digest::of(it.as_bytes())),
+        );
+        digests.sort();
+        (!digests.is_empty()).then(|| Digest::of(&digests.to_canonical()))
+    }
+}
