@@ -498,6 +498,9 @@ struct NamedCheck {
     /// names of tests.
     #[arg(long = "test-path", value_name = "PATTERN")]
     test_paths: Vec<String>,
+    /// Give the check no test paths, so that a landing can remove or change any test without persons.
+    #[arg(long, conflicts_with_all = ["test_paths", "old_tests_may_change"])]
+    no_test_paths: bool,
     /// Let a landing change or remove old tests without persons, if it still passes them.
     #[arg(long)]
     old_tests_may_change: bool,
@@ -530,6 +533,7 @@ impl From<NamedCheck> for Check {
             setup: it.setup.unwrap_or_default(),
             dependency_paths: it.dependency_paths,
             test_paths: it.test_paths,
+            no_test_paths: it.no_test_paths,
             old_tests_may_change: it.old_tests_may_change,
             lfs: it.lfs,
         }

@@ -1,7 +1,7 @@
 //! A named check, as people write it: in the file of the constitution, and for `redlatch propose check`.
 
 use redlatch_types::Digest;
-use redlatch_types::limits::CHECKS_PER_REPOSITORY_MAX;
+use redlatch_types::limits::{CHECKS_PER_REPOSITORY_MAX, SCOPE_LEVEL};
 
 use redlatch_types::records::{ActorKind, CheckTermsV1, CheckV1, ConstitutionV1, Text};
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,9 @@ pub struct Check {
     /// Patterns of the files and folders of the tests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub test_paths: Vec<String>,
+    /// Whether a proposal without test paths gets none. Otherwise it gets the usual ones, from feature level 10 on.
+    #[serde(skip)]
+    pub no_test_paths: bool,
     /// Whether a landing may change or remove old tests without persons, if it still passes them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub old_tests_may_change: bool,
@@ -74,6 +77,7 @@ impl Check {
                 .unwrap_or_default(),
             dependency_paths: texts(&terms.dependency_paths),
             test_paths: texts(&terms.test_paths),
+            no_test_paths: false,
             old_tests_may_change: terms.old_tests_may_change,
             lfs: terms.needs_lfs,
         }
@@ -179,6 +183,7 @@ impl Check {
             .unless("setup", &self.setup, "")
             .texts("dependency_paths", &self.dependency_paths)
             .texts("test_paths", &self.test_paths)
+            .unless("no_test_paths", self.no_test_paths, "false")
             .unless("old_tests_may_change", self.old_tests_may_change, "false")
             .unless("lfs", self.lfs, "false")
     }
@@ -214,7 +219,7 @@ pub(super) fn amended(
     Ok(next)
 }
 
-/// The record of a proposed check, with the default runners and defining paths.
+/// The record of a proposed check, with the default runners, defining paths and test paths.
 pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1, Failure> {
     if check.runners.is_empty() {
         check.runners = runners(in_force, &check.repository);
@@ -225,6 +230,10 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
     }
     if check.paths.is_empty() {
         check.paths = check.usual_paths();
+    }
+    if check.test_paths.is_empty() && !check.no_test_paths && in_force.feature_level >= SCOPE_LEVEL
+    {
+        check.test_paths = usual_test_paths();
     }
     check.record().map_err(|it| usage(&it))
 }
@@ -245,6 +254,12 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
     for check in next.all_checks().filter(is_new) {
         let (name, repository) = (&check.name, &check.repository);
         let siblings = || next.all_checks().filter(|it| it.repository == *repository);
+        if in_force.feature_level < SCOPE_LEVEL && !check.terms.is_empty() {
+            return Err(format!(
+                "check {name}: a setup, terms about tests and LFS content need feature level {SCOPE_LEVEL}: \
+                 run redlatch raise-level first"
+            ));
+        }
         let enrolled = runners(in_force, repository.as_str());
         if let Some(other) = check
             .runners
@@ -313,5 +328,33 @@ mod tests {
         let defaults = ": **/.venv, **/GNUmakefile, **/Makefile, **/node_modules, install";
         assert!(dropped.ends_with(defaults), "{dropped}");
         assert!(unmatched.contains("\"cj\" matches no file"), "{unmatched}");
+    }
+
+    #[test]
+    fn test_paths_are_the_default_from_their_level_on_and_are_refused_below_it() {
+        let proposed = |level, test_paths: &[&str], no_test_paths| {
+            let world = redlatch_kit::World::with_runner(level);
+            let rules = redlatch_model::view::in_force(&world.state.authority).expect("founded");
+            let check = Check {
+                repository: "repo".to_owned(),
+                setup: String::new(),
+                test_paths: test_paths.iter().map(ToString::to_string).collect(),
+                no_test_paths,
+                ..check()
+            };
+            let next = amended(&check, &InForce::read(&rules).expect("readable"), 1);
+            next.map(|it| it.checks[0].terms.test_paths.len())
+                .map_err(|it| it.text)
+        };
+        assert_eq!(
+            proposed(SCOPE_LEVEL, &[], false),
+            Ok(usual_test_paths().len())
+        );
+        assert_eq!(proposed(SCOPE_LEVEL, &["t"], false), Ok(1));
+        assert_eq!(proposed(SCOPE_LEVEL, &[], true), Ok(0));
+        assert_eq!(proposed(SCOPE_LEVEL - 1, &[], false), Ok(0));
+        assert!(
+            proposed(SCOPE_LEVEL - 1, &["t"], false).is_err_and(|it| it.contains("raise-level"))
+        );
     }
 }
