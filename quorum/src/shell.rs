@@ -43,11 +43,13 @@ impl Service for Verifier {
     }
 
     fn flaws(config: &VerifierConfig, _: &VerifierFiles) -> Vec<Flaw> {
-        Addresses::default()
+        let mut flaws = Addresses::default()
             .table("nodes", &config.nodes)
             .table("peers", &config.peers)
             .single("sentinel", &config.sentinel)
-            .flaws(&config.genesis)
+            .flaws(&config.genesis);
+        flaws.extend(config.evaluate.flaws());
+        flaws
     }
 
     fn credentials(files: &VerifierFiles) -> &Credentials {

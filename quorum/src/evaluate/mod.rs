@@ -24,6 +24,7 @@ mod document;
 #[cfg(not(madsim))]
 pub mod evidence;
 #[cfg(not(madsim))]
+mod flaws;
 pub mod git;
 #[cfg(not(madsim))]
 pub mod http;
