@@ -14,6 +14,7 @@ use std::path::Path;
 
 use redlatch_link::exit::ExitCode;
 use redlatch_link::nodes::Submitted;
+use redlatch_link::spelling::ref_name_flaw;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
     ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, LandPayload, ProposalV1, RollbackPlan,
@@ -200,6 +201,11 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
             )
         })
     };
+    // A full name is frozen as it is. The gate decides whether it moves such a ref.
+    let flaw = ref_name_flaw(&arguments.reference);
+    if let Some(flaw) = flaw.filter(|_| !arguments.reference.starts_with("refs/")) {
+        return Err(usage(format!("--ref: {flaw}")));
+    }
     let reference = Text::new(&git::full_ref(&arguments.reference))
         .map_err(|error| usage(format!("--ref: {error}")))?;
     Ok(LandPayload {

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
+use redlatch_link::spelling::pattern_flaw;
 use redlatch_link::text::pasted_id;
 use redlatch_types::records::{
     ActionClass, CALLS, ConstitutionV1, Mode, PolicyClauseV1, RelyingPartyV1, ResourceScope,
@@ -174,8 +175,7 @@ fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
         .iter()
         .map(|it| format!("reserved_resources: {it}"));
     let checks = constitution
-        .checks
-        .iter()
+        .all_checks()
         .map(|it| Check::of(it).record().err());
     let protections = constitution
         .protections
@@ -185,7 +185,18 @@ fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
         .served_paths
         .iter()
         .map(|it| ServedPaths::of(it).record().err());
-    let of_records = checks.chain(protections).chain(served).flatten();
+    let blocks = constitution.blocks.iter().flat_map(|block| {
+        let flaws = block
+            .paths
+            .iter()
+            .filter_map(|it| pattern_flaw(it.as_str()));
+        flaws.map(|it| Some(format!("block {}: {it}", block.name)))
+    });
+    let of_records = checks
+        .chain(blocks)
+        .chain(protections)
+        .chain(served)
+        .flatten();
     of_missions
         .chain(of_clauses)
         .chain(of_reserved)
