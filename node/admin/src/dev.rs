@@ -8,16 +8,23 @@ mod brain;
 mod child;
 mod copy;
 mod crew;
+mod ecosystem;
+mod grow;
 mod project;
+mod survey;
+mod toolchains;
+pub mod trial;
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
 use redlatch_client::answer::{self, Running};
+use redlatch_client::propose::Check;
 use redlatch_client::{Failure, environment};
 use redlatch_link::build_id::build_id_of;
 use redlatch_link::config::{self, Sources};
@@ -39,6 +46,9 @@ pub use child::{Child, stop_now};
 
 /// Pause between two readiness checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long `ready` waits for the trial of the check. A longer trial goes on afterwards.
+const TRIAL_WAIT: Duration = Duration::from_secs(20);
 
 /// Options of `redlatch dev`.
 #[derive(Args)]
@@ -101,13 +111,15 @@ const PROCESS_KINDS: [ProcessKind; 5] = [
         file: "sentinel.toml",
         binary: "redlatch-sentinel",
     },
-    ProcessKind {
-        role: "runner",
-        place: "clients",
-        file: "runner.toml",
-        binary: "redlatch-runner",
-    },
+    RUNNER,
 ];
+/// A runner, worker or reviewer.
+const RUNNER: ProcessKind = ProcessKind {
+    role: "runner",
+    place: "clients",
+    file: "runner.toml",
+    binary: "redlatch-runner",
+};
 
 /// The file beside `gate.toml` that names a forge.
 const FORGE_FILE: &str = "forge.toml";
@@ -266,37 +278,31 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         .as_deref()
         .map(|it| it.canonicalize().map_err(FileError::io("read", it)))
         .transpose()?;
-    if arguments.brain {
-        binary(BRAIN.binary)?;
-    }
-    let crew = arguments.crew.members(folder, &environment::text)?;
-    if init::is_empty(folder)? {
-        let mut shape = arguments.shape.clone();
-        shape.crew = crew::roles(&crew);
-        arguments.project.make(folder, &shape)?;
-        output::note(&format!("created a new organism in {}", folder.display()));
-    } else {
-        arguments.project.check_existing(folder)?;
-    }
-    // Check that the folder contains an organism before changing anything in it.
-    nodes(folder)?;
-    output::note(init::WARNING);
-    let _lock = lock(folder)?;
-    crew::configure(folder, &crew)?;
-    let binary = binary("redlatch-node")?;
-    let mut processes = start(folder)?;
     let operator = &Common {
         config: None,
         dir: Some(folder.to_owned()),
         subject: None,
         ..common.clone()
     };
+    let crew = arguments.crew.members(folder, &environment::text)?;
+    let is_new = arguments.make_or_check(&crew, operator)?;
+    output::note(init::WARNING);
+    let _lock = lock(folder)?;
+    crew::configure(folder, &crew)?;
+    let binary = binary("redlatch-node")?;
+    let mut processes = start(folder)?;
     let ready = Duration::from_secs(arguments.ready_within);
-    // `false` if the user stops the command before all processes are ready.
+    let mut trying = pin!(trial::try_own_check(folder, operator));
+    // Has the verdict of the trial, if that has ended in time.
     let starting = async {
         supervise_until_ready(&mut processes, folder, operator, ready).await?;
         check_builds(operator, &binary).await?;
         arguments.project.connect(folder).await?;
+        if crew::is_service(folder, RUNNER.role) {
+            arguments
+                .grow(is_new, &crew, &mut processes, operator)
+                .await?;
+        }
         if let Some(actions) = &actions {
             add_effector(folder, actions).await?;
         }
@@ -311,25 +317,103 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
             process.until_ready(ready).await?;
             brain::announce(folder, process)?;
         }
-        print_running(folder, &processes, common.output).map(|_| true)
+        let tried = world::timeout(TRIAL_WAIT, &mut trying).await.ok();
+        if tried.is_none() {
+            output::note("the trial goes on; its result follows here and in redlatch status");
+        }
+        print_running(folder, &processes, common.output).map(|_| tried)
     };
-    let is_running = tokio::select! {
+    let started = tokio::select! {
         biased;
-        () = stopped() => Ok(false),
-        is_running = starting => is_running,
+        () = stopped() => Ok(None),
+        started = starting => started.map(Some),
     };
     let mut all_ended = false;
-    if let Ok(true) = is_running {
-        all_ended = watch(&mut processes).await;
+    if let Ok(Some(tried)) = started {
+        let trials = async {
+            let verdict = match tried {
+                Some(verdict) => verdict,
+                None => trying.await,
+            };
+            trial::retry_failed(folder, operator, verdict).await;
+            std::future::pending().await
+        };
+        all_ended = futures::future::select(pin!(watch(&mut processes)), pin!(trials))
+            .await
+            .factor_first()
+            .0;
     }
     output::note(&format!("stopping {} processes", processes.len()));
     stop(&mut processes).await;
     output::note("stopped");
-    is_running.map(|_| u8::from(all_ended))
+    started.map(|_| u8::from(all_ended))
 }
 
-/// Runs a command of the tool on the organism. Returns its errors if it fails.
-async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<(), Failure> {
+impl DevArguments {
+    /// Creates the organism, or refuses the options that cannot change the existing one. Returns whether it is new.
+    fn make_or_check(&self, crew: &[crew::Member], operator: &Common) -> Result<bool, Failure> {
+        let folder = &self.folder;
+        if self.brain {
+            binary(BRAIN.binary)?;
+        }
+        let is_new = init::is_empty(folder)?;
+        if is_new {
+            let mut shape = self.shape.clone();
+            shape.crew = crew::roles(crew);
+            self.project.make(folder, &shape)?;
+            output::note(&format!("created a new organism in {}", folder.display()));
+        } else {
+            self.project.check_existing(folder, !crew.is_empty())?;
+            nodes(folder)?;
+            grow::check_shape(folder, &self.shape, operator)?;
+        }
+        Ok(is_new)
+    }
+
+    /// Applies the options to a running organism with a runner, and says what its check is.
+    async fn grow(
+        &self,
+        is_new: bool,
+        crew: &[crew::Member],
+        processes: &mut Vec<Process>,
+        operator: &Common,
+    ) -> Result<(), Failure> {
+        let (folder, ready) = (&self.folder, Duration::from_secs(self.ready_within));
+        if !is_new {
+            grow::change_rules(folder, &self.project, operator).await?;
+        }
+        let (client, rules, check) = grow::own_check(operator).await?;
+        let check = check.as_ref().map(Check::of);
+        let mut files = match is_new {
+            true => Vec::new(),
+            false => grow::change_sandboxes(folder, &self.project, check.as_ref())?,
+        };
+        files.extend(crew::admit_new(folder, crew, operator).await?);
+        for (name, file) in configurations(folder, &RUNNER)?
+            .into_iter()
+            .filter(|(_, it)| files.contains(it))
+        {
+            stop(&mut Vec::from_iter(
+                processes.extract_if(.., |it| it.file == file),
+            ))
+            .await;
+            let mut process = Process::start(&RUNNER, &name, &file, folder)?;
+            process.until_ready(ready).await?;
+            processes.push(process);
+        }
+        let Some(check) = check else { return Ok(()) };
+        let branch = client.default_branch(&rules, Some(&check.repository));
+        crew::write_brief(
+            folder,
+            branch.trim_start_matches("refs/heads/"),
+            &check.command,
+        )?;
+        trial::describe(folder, &check)
+    }
+}
+
+/// Runs a command of the tool on the organism. Returns its output, or its errors if it fails.
+async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
     let mut tool = Command::new(binary(EFFECTOR.binary)?);
     tool.env_remove(config::ENV_FILE)
         .arg("--dir")
@@ -337,7 +421,7 @@ async fn run_tool(folder: &Path, arguments: &[&str]) -> Result<(), Failure> {
         .args(arguments)
         .kill_on_drop(true);
     let errors = match tool.output().await {
-        Ok(output) if output.status.success() => return Ok(()),
+        Ok(output) if output.status.success() => return Ok(output.stdout),
         Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         Err(error) => error.to_string(),
     };

@@ -5,6 +5,7 @@ mod evidence;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use redlatch_admin::dev::trial;
 use redlatch_client::propose::grants::{self, BUDGET, LIFE_S};
 use redlatch_client::propose::parse::scope;
 use redlatch_client::propose::{self, CHECK_SECONDS, Change, Check, Terms};
@@ -294,9 +295,19 @@ struct Swap {
 
 pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     let Propose { ttl, event_id, .. } = arguments;
-    Proposal { ttl, event_id }
-        .submit(&arguments.change(), common)
-        .await
+    let is_tried = matches!(&arguments.change, Kind::Check(it) if it.is_tried);
+    let (proposal, change) = (Proposal { ttl, event_id }, arguments.change());
+    let (Change::Check(check), true) = (&change, is_tried) else {
+        return proposal.submit(&change, common).await;
+    };
+    let client = common.client("operator")?;
+    let tried = async |check: &_| {
+        let result = trial::try_check(&client, check, common.dir.as_deref()).await?;
+        trial::report(&result);
+        Ok(result.verdict)
+    };
+    let answer = client.propose_tried(check, tried, proposal.terms()).await?;
+    common.print_answered(&answer, redlatch_terminal::proposal::text)
 }
 
 impl Propose {
@@ -507,6 +518,9 @@ struct NamedCheck {
     /// Give the check the content of Git LFS files in place of their pointers.
     #[arg(long)]
     lfs: bool,
+    /// Try the check on this machine first: on the default branch, and on a copy with broken source files. Persons see the result.
+    #[arg(long = "try", conflicts_with = "remove")]
+    is_tried: bool,
 }
 
 impl From<Adopt> for propose::Adoption {

@@ -89,7 +89,12 @@ fn text(report: &Status) -> String {
         text.push_str(&format!("{name} has no named check, so any command counts there: see redlatch propose check --help\n"));
     }
     for hint in &report.hints {
-        text.push_str(&format!("hint: {}\n", escape::line(hint)));
+        let start = if hint.starts_with("WARNING") {
+            ""
+        } else {
+            "hint: "
+        };
+        text.push_str(&format!("{start}{}\n", escape::line(hint)));
     }
     text
 }

@@ -15,6 +15,7 @@ mod change;
 mod check;
 mod constitution;
 mod defining_paths;
+mod dependency_paths;
 mod evidence;
 pub mod grants;
 mod mode;
@@ -39,7 +40,7 @@ use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, ClientIdentityV1,
+    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, CheckV1, ClientIdentityV1,
     ExternalResource, GrantPayload, HumanKeyV1, KeyPayload, PromotionPayload, ResetPayload,
     SubjectPayload, SwapPayload, Text, Tier,
 };
@@ -57,6 +58,7 @@ use crate::follow_up::{Answered, FollowUp};
 use crate::in_force::InForce;
 use crate::intent::watch::Watch;
 use crate::progress::Reporter;
+use crate::trial::TrialVerdict;
 use crate::{deciders, intent};
 
 pub use block::Block;
@@ -100,6 +102,41 @@ impl Client {
         change: &Change,
         terms: Terms,
     ) -> Result<Answered<Proposed>, Failure> {
+        self.propose_with(change, Vec::new(), terms).await
+    }
+
+    /// Tries a check, and proposes it with the verdict of that trial. Persons read the verdict as the proposer's statement.
+    ///
+    /// # Errors
+    /// [`Failure`] of the trial, or as from [`Client::propose`].
+    pub async fn propose_tried(
+        &self,
+        check: &Check,
+        trial: impl AsyncFnOnce(&CheckV1) -> Result<TrialVerdict, Failure>,
+        terms: Terms,
+    ) -> Result<Answered<Proposed>, Failure> {
+        let in_force = self.for_call().await?.in_force().await?;
+        let named = Check {
+            repository: in_force.named_repository(&check.repository)?,
+            ..check.clone()
+        };
+        let record = check::completed(named, &in_force)?;
+        let evidence = trial(&record).await?.evidence(&record);
+        if record.terms.is_empty() {
+            self.reporter().notice(
+                "warning: persons do not see the trial of a check without a setup and test paths",
+            );
+        }
+        self.propose_with(&Change::Check(check.clone()), vec![evidence], terms)
+            .await
+    }
+
+    async fn propose_with(
+        &self,
+        change: &Change,
+        evidence: Vec<Digest>,
+        terms: Terms,
+    ) -> Result<Answered<Proposed>, Failure> {
         let client = &self.for_call().await?;
         let action = async |in_force: &InForce| {
             if let Some(feature) = change.later_feature() {
@@ -110,7 +147,8 @@ impl Client {
             warnings::report(client, change, &action.0, in_force);
             Ok(action)
         };
-        propose_action(client, change.content(), action, terms).await
+        let answer = freeze(client, change.content(), action, evidence, terms).await;
+        answer.map_err(|it| client.with_event_id(it))
     }
 }
 
@@ -125,7 +163,7 @@ pub async fn propose_action(
     action: impl AsyncFnOnce(&InForce) -> Result<Action, Failure>,
     terms: Terms,
 ) -> Result<Answered<Proposed>, Failure> {
-    let answer = freeze(client, content, action, terms).await;
+    let answer = freeze(client, content, action, Vec::new(), terms).await;
     answer.map_err(|it| client.with_event_id(it))
 }
 
@@ -133,6 +171,7 @@ async fn freeze(
     client: &Client,
     content: Content,
     action: impl AsyncFnOnce(&InForce) -> Result<Action, Failure>,
+    evidence: Vec<Digest>,
     terms: Terms,
 ) -> Result<Answered<Proposed>, Failure> {
     let (signer, in_force) = client.signer().await?;
@@ -143,7 +182,8 @@ async fn freeze(
         None => {
             let (mut payload, executor) = action(&in_force).await?;
             let (now, ttl) = prepare(client, &in_force, &mut payload, terms.ttl).await?;
-            let proposed = intent::proposal(&signer, &in_force, payload, executor, now)?;
+            let mut proposed = intent::proposal(&signer, &in_force, payload, executor, now)?;
+            proposed.evidence = evidence;
             intent::submit(client, &signer, proposed, &request, ttl).await?
         }
     };

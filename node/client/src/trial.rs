@@ -1,5 +1,7 @@
 //! Tries a check before it judges a landing: it must pass on the branch's head, and fail if the sources are broken.
 
+use std::path::{Path, PathBuf};
+
 use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, Text, path_matcher};
 use redlatch_types::{Bytes, Digest};
 use serde::{Deserialize, Serialize};
@@ -8,8 +10,16 @@ use crate::attest::isolated::Workspace;
 use crate::attest::setup::SETUP_FAILED;
 use crate::attest::{Attest, Cache, Sandbox};
 use crate::checks::log_end;
-use crate::failure::Failure;
-use crate::git::ObjectId;
+use crate::failure::{Failure, usage};
+use crate::git::{Git, ObjectId};
+use crate::propose::Check;
+
+pub use redlatch_journal::summary::TrialVerdict;
+
+/// The argument with which `redlatch-runner` runs a trial. The next one is a file with the [`Request`].
+pub const COMMAND: &str = "try";
+/// The file in a development organism that has the last [`Trial`].
+pub const FILE: &str = "trial.json";
 
 /// The endings of the files that a trial breaks. It also breaks executable files.
 const SOURCE_ENDINGS: [&str; 30] = [
@@ -73,15 +83,45 @@ const CAUSES: [(&[&str], &str); 7] = [
     ),
 ];
 
+/// What `redlatch-runner` needs for a trial.
+#[derive(Serialize, Deserialize)]
+pub struct Request<S> {
+    /// The check, with all its paths.
+    pub check: Check,
+    /// Path or URL of the repository.
+    pub repo: String,
+    /// The section `[sandbox]` of a runner.
+    pub sandbox: S,
+    /// A folder for the trial alone.
+    pub folder: PathBuf,
+}
+
 /// The result of a trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
     /// Digest of the check's definition.
     pub check: String,
-    /// What the trial has shown, for people. It can have several lines.
+    /// What the trial has shown.
+    #[serde(with = "Verdict")]
+    pub verdict: TrialVerdict,
+    /// The same for people. Further lines are the end of a log.
     pub text: String,
-    /// Whether the check cannot be relied on.
-    pub is_warning: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "TrialVerdict", rename_all = "snake_case")]
+enum Verdict {
+    Sound,
+    NoSources,
+    HeadFails,
+    BrokenPasses,
+}
+
+impl Trial {
+    /// The last trial in the folder of a development organism.
+    pub fn stored(organism: &Path) -> Option<Trial> {
+        serde_json::from_slice(&std::fs::read(organism.join(FILE)).ok()?).ok()
+    }
 }
 
 /// What a log says about the environment of a failed check, with the remedy.
@@ -93,55 +133,56 @@ pub(crate) fn likely_cause(log: &[u8]) -> Option<&'static str> {
     found.map(|(_, cause)| *cause)
 }
 
-/// Runs a check on a branch of a repository, and on a copy with broken sources. The sandbox must be the trial's own,
+/// Runs a check on the default branch of a repository, and on a copy with broken sources. The sandbox must be the trial's own,
 /// because the branch fills its cache.
 ///
 /// # Errors
 /// [`Failure`] if the repository does not answer, or if the sandbox does not work.
-pub async fn run(
-    check: &CheckV1,
-    repo: &str,
-    branch: &str,
-    sandbox: &dyn Sandbox,
-) -> Result<Trial, Failure> {
+pub async fn run(check: &CheckV1, repo: &str, sandbox: &dyn Sandbox) -> Result<Trial, Failure> {
+    let (branch, id) = crate::clone::default_branch(&Git::in_folder(Path::new(".")), repo)?
+        .ok_or_else(|| usage(&format!("{repo} has no default branch")))?;
+    let (branch, id) = (branch.trim_start_matches("refs/heads/"), hex::encode(id));
     let attest = Attest::of(
         check.name.clone(),
         &check.repository,
         repo,
-        branch,
+        &id,
         &check.command,
         check.time_limit_seconds,
     );
     let mut workspace = Workspace::fetch(sandbox, &attest)?;
     workspace.terms = check.terms.clone();
     workspace.setup_cache = Some((Digest::ZERO, Bytes(workspace.commit().bytes().to_vec())));
-    let head = format!("{branch} ({:.12})", workspace.commit().to_string());
-    let result = |is_warning, text: String| Trial {
+    let head = format!("{branch} ({id:.12})");
+    let result = |verdict, text: String| Trial {
         check: check.digest().to_string(),
         text: format!("check {} {text}", check.name),
-        is_warning,
+        verdict,
     };
     let (receipt, log) = workspace.run(None, None, Cache::None).await?;
     if !has_passed(&receipt) {
-        return Ok(result(true, failure_text(&head, &receipt, &log)));
+        return Ok(result(
+            TrialVerdict::HeadFails,
+            failure_text(&head, &receipt, &log),
+        ));
     }
     let Some(broken) = broken_copy(&workspace, check).await? else {
         return Ok(result(
-            false,
+            TrialVerdict::NoSources,
             format!("passes on {head}, which has no source file that the trial could break"),
         ));
     };
     Ok(
         match has_passed(&workspace.run_other(&broken, Cache::None).await?.0) {
             true => result(
-                true,
+                TrialVerdict::BrokenPasses,
                 format!(
                     "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. \
              It may test an installed copy of the project, or find no tests."
                 ),
             ),
             false => result(
-                false,
+                TrialVerdict::Sound,
                 format!("passes on {head}, and fails if the source files are broken"),
             ),
         },

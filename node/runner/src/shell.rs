@@ -39,7 +39,7 @@ pub(super) struct Process {
     _data: DataFolder,
 }
 
-fn of_client(failure: redlatch_client::Failure) -> Failure {
+pub(super) fn of_client(failure: redlatch_client::Failure) -> Failure {
     Failure {
         code: failure.code,
         text: failure.text,

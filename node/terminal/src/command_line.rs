@@ -68,6 +68,11 @@ impl CommandLine {
         self.given.extend(given.into_values().flatten());
     }
 
+    /// Whether the user has given the option with this id.
+    pub fn has(&self, id: &str) -> bool {
+        self.given.contains(&Part::Text(id.as_bytes().to_vec()))
+    }
+
     /// The digests that earlier versions stored for this command line. Empty if it repeats no earlier command.
     pub fn digests(&self) -> Vec<Digest> {
         let contents = [&self.given, &self.with_defaults]

@@ -158,9 +158,16 @@ impl Common {
 
     fn with_dir(&self, failure: &Failure) -> Failure {
         let hint = failure.hint.as_ref().map(|it| self.repeat_dir(it));
-        Failure {
+        let failure = Failure {
             hint,
             ..failure.clone()
+        };
+        // Without `--dir` this is perhaps the failure of `redlatch dev` itself.
+        match (failure.code == ExitCode::Unavailable && self.dir.is_some())
+            .then(|| self.client("operator"))
+        {
+            Some(Ok(client)) => client.with_start_hint(failure),
+            _ => failure,
         }
     }
 

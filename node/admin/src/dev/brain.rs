@@ -3,15 +3,14 @@
 use std::path::Path;
 
 use redlatch_client::Failure;
-use redlatch_client::propose::{Change, ServedPaths, Terms, await_change};
+use redlatch_client::propose::{Change, ServedPaths};
 use redlatch_link::config::{self, Sources};
 use redlatch_link::file::{self, Access};
-use redlatch_link::world::Monotonic;
+
 use redlatch_terminal::{Common, output};
 use redlatch_types::records::ActorKind;
 
-use super::{BRAIN, Process, ProcessKind, configurations, run_tool};
-use crate::approvers::{self, APPROVAL_TIMEOUT};
+use super::{BRAIN, Process, ProcessKind, configurations, grow, run_tool};
 
 /// Admits a brain, unless the organism has one. Lets it serve all paths of each repository that has no served paths.
 pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure> {
@@ -33,7 +32,7 @@ pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure>
         );
         run_tool(folder, &arguments).await?;
     }
-    let persons = approvers::in_folder(folder, &client);
+
     for repository in repositories
         .iter()
         .filter(|it| rules.constitution.served_in(it).is_none())
@@ -42,17 +41,7 @@ pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure>
             repository: repository.to_string(),
             paths: vec!["**".to_owned()],
         });
-        let client = client.for_call().await?;
-        let intent = client
-            .propose(&change, Terms::default())
-            .await?
-            .answer
-            .intent;
-        let persons = Vec::from_iter(&persons);
-        futures::try_join!(
-            await_change(&client, intent, Monotonic::now().plus(APPROVAL_TIMEOUT)),
-            approvers::approve(Some(folder), client.deadline(), &persons, intent, &rules),
-        )?;
+        grow::apply(folder, operator, &change).await?;
         output::note(&format!(
             "the brain serves all paths of {repository}; redlatch propose brain changes that"
         ));

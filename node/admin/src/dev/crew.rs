@@ -4,31 +4,33 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use redlatch_client::Failure;
+use redlatch_client::answer::Proposed;
+use redlatch_client::{ClientConfig, Failure};
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
+use redlatch_terminal::{Common, output};
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
+use super::toolchains::{Variables, outermost};
+use super::{grow, run_tool};
+use crate::found::init::{configs, runner};
 use crate::found::provider::{CHOICES, Provider, REVIEWER, WORKER};
 
 /// The brief that the user fills in.
 const BRIEF_FILE: &str = "mission.toml";
-
-/// Reads a variable of the user.
-type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The providers that the user has chosen.
 #[derive(Args)]
 pub(super) struct CrewOptions {
     /// Start a worker: claude, codex, gemini, a file NAME.toml, or a command. Repeat it for fallbacks. The key comes
     /// from ANTHROPIC_API_KEY, OPENAI_API_KEY or GEMINI_API_KEY.
-    #[arg(long, value_name = "PROVIDER", requires_all = ["check", "reviewer"])]
+    #[arg(long, value_name = "PROVIDER")]
     worker: Vec<String>,
     /// Start a reviewer, with the same choices; may be repeated.
-    #[arg(long, value_name = "PROVIDER", requires = "check")]
+    #[arg(long, value_name = "PROVIDER")]
     reviewer: Vec<String>,
 }
 
@@ -63,6 +65,11 @@ impl CrewOptions {
         organism: &Path,
         variables: Variables<'_>,
     ) -> Result<Vec<Member>, Failure> {
+        if !self.worker.is_empty() && self.reviewer.is_empty() && !is_service(organism, REVIEWER) {
+            return Err(
+                usage("a worker needs a reviewer".to_owned()).hint("add --reviewer PROVIDER")
+            );
+        }
         let mut members = Vec::new();
         for (role, choices) in [(WORKER, &self.worker), (REVIEWER, &self.reviewer)] {
             if choices.len() > RUN_PARTIES_MAX {
@@ -145,32 +152,127 @@ pub(super) fn roles(members: &[Member]) -> Vec<(String, &'static str)> {
         .collect()
 }
 
-/// Gives each service its provider and its keys, in place of earlier ones.
+pub(super) fn is_service(organism: &Path, name: &str) -> bool {
+    organism
+        .join("clients")
+        .join(name)
+        .join("runner.toml")
+        .exists()
+}
+
+/// Gives each service that exists its provider and its keys, in place of earlier ones.
 ///
 /// # Errors
-/// [`Failure`] if the organism has other services.
+/// [`Failure`] if the organism has more services of a role than the options name.
 pub(super) fn configure(organism: &Path, members: &[Member]) -> Result<(), Failure> {
-    let is_service = |name: &String| {
-        organism
-            .join("clients")
-            .join(name)
-            .join("runner.toml")
-            .exists()
-    };
-    let services = names(WORKER).chain(names(REVIEWER)).filter(is_service);
-    if !members.is_empty() && !services.eq(members.iter().map(|it| it.name.clone())) {
-        let text = format!(
-            "the organism in {} has another number of workers or reviewers",
-            organism.display()
-        );
-        return Err(
-            usage(text).hint("leave out --worker and --reviewer, or choose an empty folder")
-        );
+    for role in [WORKER, REVIEWER] {
+        let given = members.iter().filter(|it| it.provider.role == role).count();
+        if let Some(name) = names(role)
+            .nth(given)
+            .filter(|it| given > 0 && is_service(organism, it))
+        {
+            return Err(usage(format!(
+                "the organism in {} also has {name}",
+                organism.display()
+            ))
+            .hint(format!(
+                "give --{role} once for each {role}, or leave it out"
+            )));
+        }
     }
-    members.iter().try_for_each(Member::configure)
+    members
+        .iter()
+        .filter(|it| is_service(organism, &it.name))
+        .try_for_each(Member::configure)
+}
+
+/// Admits the members that the running organism lacks. Returns their configuration files.
+///
+/// # Errors
+/// [`Failure`] if the journal refuses an admission.
+pub(super) async fn admit_new(
+    organism: &Path,
+    members: &[Member],
+    operator: &Common,
+) -> Result<Vec<PathBuf>, Failure> {
+    let mut files = Vec::new();
+    for member in members.iter().filter(|it| !is_service(organism, &it.name)) {
+        output::note(&format!("admitting {}", member.name));
+        member.admit(organism, operator).await?;
+        let load = |name: &str| {
+            Sources::none().file(organism.join("clients").join(name).join("client.toml"))
+        };
+        let (own, first): (ClientConfig, ClientConfig) = (
+            config::load(&load(&member.name))?,
+            config::load(&load("runner"))?,
+        );
+        let (_, sandbox) = grow::read_service(&organism.join("clients/runner/runner.toml"))?;
+        let own = ClientConfig {
+            repositories: first.repositories,
+            ..own
+        };
+        let service = runner::config(
+            own,
+            sandbox.try_into().unwrap_or_default(),
+            configs::listen()?.diagnostics,
+        );
+        let file = member.folder.join("runner.toml");
+        file::create_file(&file, config::print(&service)?.as_bytes(), Access::Private)?;
+        member.configure()?;
+        files.push(file);
+    }
+    Ok(files)
 }
 
 impl Member {
+    /// A worker gets the tier that it would have in a new organism, unless an evidence rule demands that it earns it.
+    async fn admit(&self, organism: &Path, operator: &Common) -> Result<(), Failure> {
+        let (client, rules, _) = grow::own_check(operator).await?;
+        let mut arguments = vec![
+            "admit",
+            &self.name,
+            "--new",
+            "agent",
+            "--repository",
+            grow::repository(&client),
+        ];
+        let (is_worker, notice) = (
+            self.provider.role == WORKER,
+            organism.join("DEVELOPMENT").display().to_string(),
+        );
+        if is_worker {
+            arguments.extend(["--dataset", &notice, "--rollback-plan", &notice]);
+        }
+        run_tool(organism, &arguments).await?;
+        if !is_worker {
+            return Ok(());
+        }
+        if rules.evidence_rule().is_some() {
+            output::note(&format!(
+                "persons decide the landings of {} until it has earned its tier: see redlatch autonomy",
+                self.name
+            ));
+            return Ok(());
+        }
+        for _tier in ["A2", "A3"] {
+            let promote = [
+                "-o",
+                "json",
+                "propose",
+                "grant",
+                "promote",
+                "--replaces",
+                &self.name,
+            ];
+            let answer = serde_json::from_slice(&run_tool(organism, &promote).await?);
+            let Proposed { intent, .. } = answer.map_err(|error| {
+                Failure::new(ExitCode::Error, format!("cannot read a proposal: {error}"))
+            })?;
+            grow::decide(organism, &client.for_call().await?, intent).await?;
+        }
+        Ok(())
+    }
+
     fn configure(&self) -> Result<(), Failure> {
         for (file, key) in &self.keys {
             file::replace_file(file, key.trim().as_bytes(), Access::Private)?;
@@ -191,7 +293,7 @@ impl Member {
                 .map(PathBuf::from);
             let listed: BTreeSet<PathBuf> = listed.collect();
             let is_hidden = |path: &Path| !path.ancestors().any(|it| listed.contains(it));
-            let added = super::project::outermost(self.programs.clone(), is_hidden);
+            let added = outermost(self.programs.clone(), is_hidden);
             toolchains.extend(added.iter().map(|it| Value::from(it.display().to_string())));
         }
         Ok(file::replace_file(
@@ -202,11 +304,14 @@ impl Member {
     }
 }
 
-/// Writes a brief that lacks only its texts.
+/// Writes a brief that lacks only its texts, unless the organism has one or has no worker.
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be written.
 pub(super) fn write_brief(organism: &Path, branch: &str, check: &str) -> Result<(), Failure> {
+    if organism.join(BRIEF_FILE).exists() || !is_service(organism, WORKER) {
+        return Ok(());
+    }
     let (branch, check) = (Value::from(branch), Value::from(check));
     let brief = format!(
         "# What must be true at the end.\ngoal = \"\"\n\n\

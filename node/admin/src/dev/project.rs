@@ -1,50 +1,63 @@
 //! Makes a development organism for the user's own repository: a gated copy or a relay, a named check, and a runner.
 
-use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use clap::Args;
 use clap::builder::RangedU64ValueParser;
+use redlatch_client::Failure;
 use redlatch_client::git::Git;
-use redlatch_client::propose::{CHECK_SECONDS, Check, Protection, usual_paths};
-use redlatch_client::{Failure, environment};
+use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
 use redlatch_link::exit::ExitCode;
-use redlatch_link::file::{self, FileError};
+use redlatch_link::file::{self, Access, FileError};
 use redlatch_terminal::output;
-use redlatch_types::limits::RUN_PARTIES_MAX;
+use redlatch_types::limits::{RUN_PARTIES_MAX, SCOPE_LEVEL};
 
 use super::FORGE_FILE;
 use super::copy::copy;
-use crate::found::init::runner::Sandbox;
+use super::survey::Survey;
 use crate::found::init::verifiers::GitHost;
 use crate::found::init::{self, Shape};
-use crate::found::provider::WORKER;
+
 use crate::services::binary;
 
-/// The user's repository, and its check.
+/// The name of the check that `redlatch dev` defines.
+pub(super) const CHECK: &str = "test";
+/// The file that says which repository an organism was made for.
+const REPO_FILE: &str = "made-for";
+
+/// The user's repository, and its check. On an organism that exists, each option changes it or is refused.
 #[derive(Args)]
 pub(super) struct Project {
-    /// Make the new organism for a gated copy of this repository, and start a runner for it.
-    #[arg(long, value_name = "PATH_OR_URL", requires = "check")]
-    repo: Option<String>,
-    /// The command that every landing must pass, such as "make test".
-    #[arg(long, value_name = "COMMAND", requires = "repo")]
+    /// Make the organism for a gated copy of this repository, and start a runner for it.
+    #[arg(long, value_name = "PATH_OR_URL")]
+    pub(super) repo: Option<String>,
+    /// The command that every landing must pass, such as "make test". Default: the usual one for the project's files.
+    #[arg(long, value_name = "COMMAND")]
     check: Option<String>,
-    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Default: the
-    /// scripts in the command, and the usual settings of make, pytest, npm and cargo.
-    #[arg(long = "check-path", value_name = "PATTERN", requires = "check")]
+    /// The command that installs the dependencies before the check, with the network; '' for none. Default: the usual one
+    /// for the project's files.
+    #[arg(long, value_name = "COMMAND")]
+    setup: Option<String>,
+    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Replaces the
+    /// default: the scripts in the commands, and the settings of their programs.
+    #[arg(long = "check-path", value_name = "PATTERN")]
     paths: Vec<String>,
-    /// Let the check use the network, for example to install dependencies.
-    #[arg(long, requires = "check")]
+    /// Give the check the content of Git LFS files in place of their pointers.
+    #[arg(long)]
+    lfs: bool,
+    /// Let the check itself use the network, and not only its setup.
+    #[arg(long)]
     network: bool,
-    /// How many runners to start, each of a person of its own. An evidence rule needs 2 to measure an agent.
-    #[arg(long, value_name = "NUMBER", default_value_t = 1, requires = "check",
+    /// Take the network from the check again.
+    #[arg(long, conflicts_with = "network")]
+    no_network: bool,
+    /// How many runners to start, each of a person of its own. An evidence rule needs 2 to measure an agent. Default: 1.
+    #[arg(long, value_name = "NUMBER",
         value_parser = RangedU64ValueParser::<usize>::new().range(1..=RUN_PARTIES_MAX as u64))]
-    runners: usize,
+    runners: Option<usize>,
     /// Protect only the refs that begin so, such as main; may be repeated. Default: all branches and tags.
-    #[arg(long, value_name = "PREFIX", requires = "repo")]
+    #[arg(long, value_name = "PREFIX")]
     protect: Vec<String>,
     /// Make no copy: protect the repository on its forge, and start a relay for it.
     #[arg(long, requires_all = ["repo", "connect"])]
@@ -70,60 +83,110 @@ impl Project {
     /// # Errors
     /// [`Failure`] if the check is invalid, or if the repository cannot be copied.
     pub(super) fn make(&self, folder: &Path, shape: &Shape) -> Result<(), Failure> {
-        let (Some(repo), Some(command)) = (&self.repo, &self.check) else {
+        let Some(repo) = &self.repo else {
+            self.refuse_without_runner(!shape.crew.is_empty())?;
             return init::make(folder, shape).map(drop);
         };
         binary("redlatch-runner")?;
-        let check = Check {
+        let mut shape = shape.clone();
+        shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
+        let survey = Survey::of(repo);
+        let typed = self.changed(Check {
             repository: shape.repository.to_string(),
-            name: "test".to_owned(),
-            command: command.clone(),
-            refs: Vec::new(),
+            name: CHECK.to_owned(),
+            command: survey.commands.check.clone(),
+            setup: survey.commands.setup.clone(),
             time_limit: CHECK_SECONDS,
             runners: self.runner_names().collect(),
-            paths: if self.paths.is_empty() {
-                usual_paths(command)
-            } else {
-                self.paths.clone()
-            },
             ..Check::default()
-        };
-        let mut shape = shape.clone();
+        });
+        if typed.command.is_empty() {
+            return Err(usage(format!(
+                "cannot tell from the files of {repo} how its tests run"
+            ))
+            .hint("name the command, such as --check \"make test\""));
+        }
+        let check = typed.clone().with_defaults(SCOPE_LEVEL);
         shape.more_runners = self.runner_names().skip(1).collect();
         shape.checks = vec![check.record().map_err(usage)?];
         let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
-        shape.sandbox = Some(self.sandbox(command, &absolute));
-        if !self.protect.is_empty() {
-            let protection = Protection {
-                repository: check.repository.clone(),
-                refs: self.protect.clone(),
-                submodules: false,
-            };
+        shape.sandbox = Some(survey.sandbox(&absolute, &check.command, &check.setup, self.network));
+        if let Some(protection) = self.protection(&check.repository) {
             shape.protections = vec![protection.record().map_err(usage)?];
         }
-        shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
         init::make(folder, &shape)?;
         let gated = absolute.join(format!("repositories/{}.git", shape.repository));
         if !self.relay {
             copy(repo, &gated, folder).inspect_err(|_| {
                 let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
             })?;
+            for warning in typed.warnings(&Git::of_directory(&gated)) {
+                output::note(&format!("warning: {warning}"));
+            }
         }
-        if shape.crew.iter().any(|(_, role)| *role == WORKER) {
-            let head = Git::of_directory(&gated).line(&["symbolic-ref", "--short", "HEAD"]);
-            super::crew::write_brief(folder, head.as_deref().unwrap_or("main"), command)?;
+        Ok(file::create_file(
+            &folder.join(REPO_FILE),
+            identity(repo).as_bytes(),
+            Access::Public,
+        )?)
+    }
+
+    /// The check with the changes that the options ask for. If a command changes, default paths are left to be computed again.
+    pub(super) fn changed(&self, old: Check) -> Check {
+        let has_usual_paths = old.paths == old.usual_paths();
+        let mut check = Check {
+            lfs: old.lfs || self.lfs,
+            ..old.clone()
+        };
+        check.command = self.check.clone().unwrap_or(check.command);
+        check.setup = self.setup.clone().unwrap_or(check.setup);
+        if check.setup != old.setup {
+            check.dependency_paths.clear();
         }
-        if !check.paths.is_empty() {
-            output::note(&format!(
-                "persons decide a landing that changes the check: {}",
-                check.paths.join(", ")
-            ));
+        if !self.paths.is_empty()
+            || has_usual_paths && (&check.command, &check.setup) != (&old.command, &old.setup)
+        {
+            check.paths.clone_from(&self.paths);
         }
-        Ok(())
+        check
+    }
+
+    /// Whether an option is about the check's definition.
+    pub(super) fn defines_check(&self) -> bool {
+        self.check.is_some() || self.setup.is_some() || !self.paths.is_empty() || self.lfs
+    }
+
+    /// Whether the check is to have the network. `None` if no option says so.
+    pub(super) fn network(&self) -> Option<bool> {
+        (self.network || self.no_network).then_some(self.network)
+    }
+
+    pub(super) fn protection(&self, repository: &str) -> Option<Protection> {
+        (!self.protect.is_empty()).then(|| Protection {
+            repository: repository.to_owned(),
+            refs: self.protect.clone(),
+            submodules: false,
+        })
+    }
+
+    /// Refuses the options that need the runner of `--repo`.
+    fn refuse_without_runner(&self, has_crew: bool) -> Result<(), Failure> {
+        let is_needed = has_crew
+            || self.defines_check()
+            || self.network().is_some()
+            || self.runners.is_some()
+            || !self.protect.is_empty();
+        match is_needed {
+            true => Err(
+                usage("these options need an organism that is made with --repo")
+                    .hint("add --repo . and choose an empty folder"),
+            ),
+            false => Ok(()),
+        }
     }
 
     fn runner_names(&self) -> impl Iterator<Item = String> {
-        super::crew::names("runner").take(self.runners)
+        super::crew::names("runner").take(self.runners.unwrap_or(1))
     }
 
     /// The URL of a repository on a forge, and the verifiers' login there.
@@ -206,8 +269,8 @@ impl Project {
         }
     }
 
-    /// Refuses the options for an organism that exists and has too few runners or another forge, because they would do nothing.
-    pub(super) fn check_existing(&self, folder: &Path) -> Result<(), Failure> {
+    /// Refuses the options that cannot change an organism: another repository, forge or number of runners.
+    pub(super) fn check_existing(&self, folder: &Path, has_crew: bool) -> Result<(), Failure> {
         if let Some(url) = self.repo.as_ref().filter(|_| self.relay) {
             let (url, host) = self.forge(url)?;
             let configured = std::fs::read_to_string(folder.join("verifiers/v1/verifier.toml"))
@@ -227,110 +290,52 @@ impl Project {
         }
         let is_missing =
             |name: &String| !folder.join(format!("clients/{name}/runner.toml")).exists();
+        let shown = folder.display();
         match (&self.repo, self.runner_names().find(is_missing).as_deref()) {
-            (Some(_), Some("runner")) => Err(usage(format!(
-                "{} is not empty, and --repo needs a new organism",
-                folder.display()
+            (Some(_), Some("runner")) => {
+                return Err(usage(format!(
+                    "{shown} is not empty, and --repo needs a new organism"
+                ))
+                .hint("choose an empty folder"));
+            }
+            (None, Some("runner")) => return self.refuse_without_runner(has_crew),
+            (_, Some(name)) => {
+                return Err(usage(format!("the organism in {shown} has no {name}"))
+                    .hint(format!("start it without --runners, and run redlatch admit {name} --new runner --repository NAME")));
+            }
+            (_, None) => {}
+        }
+        let next = self
+            .runners
+            .and_then(|it| super::crew::names("runner").nth(it));
+        if let Some(name) = next.filter(|it| !is_missing(it)) {
+            return Err(usage(format!("the organism in {shown} also has {name}"))
+                .hint("start it without --runners"));
+        }
+        match self.repo.as_deref().zip(made_for(folder)) {
+            Some((repo, first)) if identity(repo) != first => Err(usage(format!(
+                "the organism in {shown} is made for {first}, and not for {repo}"
             ))
-            .hint("choose an empty folder")),
-            (Some(_), Some(name)) => Err(usage(format!("the organism in {} has no {name}", folder.display()))
-                .hint(format!("start it without --runners, and run redlatch admit {name} --new runner --repository NAME"))),
-            (Some(_), None) => {
-                output::note(
-                    "the organism exists and keeps its repository and its check; redlatch propose check changes a check",
-                );
-                Ok(())
-            }
-            (None, _) => Ok(()),
+            .hint("choose an empty folder for another repository, or leave out --repo")),
+            _ => Ok(()),
         }
-    }
-
-    /// A sandbox that has the programs of this user's `PATH`.
-    fn sandbox(&self, command: &str, organism: &Path) -> Sandbox {
-        let home = PathBuf::from(environment::variable("HOME").unwrap_or_default());
-        let folders = std::env::split_paths(&environment::variable("PATH").unwrap_or_default())
-            .collect::<Vec<_>>();
-        let folders: Vec<PathBuf> = folders
-            .into_iter()
-            .filter(|it| it.is_absolute() && it.is_dir())
-            .collect();
-        let path = std::env::join_paths(&folders).unwrap_or_default();
-        let mut sandbox = Sandbox {
-            network: self.network,
-            ..Sandbox::default()
-        };
-        let mut set = |name: &str, value: &OsStr| {
-            sandbox
-                .environment
-                .insert(name.to_owned(), value.to_string_lossy().into_owned())
-        };
-        set("PATH", &path);
-        let mut found: Vec<PathBuf> = folders
-            .iter()
-            .flat_map(|it| installation(it, &home))
-            .collect();
-        for (name, default, parts) in [
-            ("RUSTUP_HOME", ".rustup", &[""][..]),
-            ("PYENV_ROOT", ".pyenv", &[""]),
-            ("CARGO_HOME", ".cargo", &["registry", "git"]),
-        ] {
-            let folder = environment::variable(name).map_or(home.join(default), PathBuf::from);
-            // With the network, cargo fills a home folder of its own.
-            if folder.is_dir() && !(name == "CARGO_HOME" && self.network) {
-                set(name, folder.as_os_str());
-                found.extend(parts.iter().map(|it| folder.join(it)));
-            }
-        }
-        let is_cargo = command.split_whitespace().any(|it| it == "cargo");
-        if is_cargo {
-            set("CARGO_TARGET_DIR", "$HOME/target".as_ref());
-            set("CARGO_NET_OFFLINE", (!self.network).to_string().as_ref());
-        }
-        sandbox.cache = is_cargo || self.network;
-        sandbox.toolchains = outermost(found, |it| {
-            !organism.starts_with(it) && !home.starts_with(it)
-        });
-        sandbox
     }
 }
 
-/// What the programs in a folder of `PATH` need: the folder, the libraries beside it, and what its links point to.
-fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
-    let with_parent = |folder: &Path| {
-        let is_part = ["bin", "shims"].iter().any(|it| folder.ends_with(it));
-        // These folders also hold credentials.
-        let is_private =
-            |it: &&Path| *it == home || it.ends_with(".cargo") || it.ends_with(".local");
-        match folder.parent().filter(|_| is_part) {
-            Some(parent) if is_private(&parent) => vec![folder.to_owned(), parent.join("lib")],
-            Some(parent) => vec![folder.to_owned(), parent.to_owned()],
-            None => vec![folder.to_owned()],
-        }
-    };
-    // The interpreter of a virtual environment is a link to another installation.
-    let interpreter = folder.join("python3").canonicalize().ok();
-    let other = interpreter
-        .iter()
-        .filter_map(|it| it.parent())
-        .flat_map(with_parent);
-    with_parent(folder).into_iter().chain(other).collect()
+/// The repository that an organism is made for. Earlier versions have not stored it.
+pub(crate) fn made_for(organism: &Path) -> Option<String> {
+    std::fs::read_to_string(organism.join(REPO_FILE)).ok()
 }
 
-/// The existing and allowed folders outside the system's own, without those that lie in another one.
-pub(super) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
-    let is_system = |it: &PathBuf| {
-        ["/usr", "/bin", "/sbin", "/lib"]
-            .iter()
-            .any(|system| it.starts_with(system))
-    };
-    let plain = folders
-        .iter()
-        .map(|it| it.components().collect::<PathBuf>());
-    let folders: BTreeSet<PathBuf> = plain
-        .filter(|it| it.exists() && !is_system(it) && is_allowed(it))
-        .collect();
-    let is_outermost = |it: &&PathBuf| !it.ancestors().skip(1).any(|above| folders.contains(above));
-    folders.iter().filter(is_outermost).cloned().collect()
+/// One name for all folders and worktrees of a clone, or the URL.
+fn identity(repo: &str) -> String {
+    let folder = Git::in_folder(Path::new(repo)).line(&[
+        "rev-parse",
+        "--path-format=absolute",
+        "--git-common-dir",
+    ]);
+    let folder = folder.as_deref().unwrap_or(repo);
+    folder.strip_suffix("/.git").unwrap_or(folder).to_owned()
 }
 
 #[cfg(test)]
@@ -371,25 +376,9 @@ mod tests {
             Vec::from_iter(runners.map(|it| it.person().as_str())),
             ["runner", "runner-2"]
         );
-        two.check_existing(&organism).expect("both are services");
-        let failure = three.check_existing(&organism).expect_err("too few");
+        two.check_existing(&organism, false)
+            .expect("both are services");
+        let failure = three.check_existing(&organism, false).expect_err("too few");
         assert!(failure.text.ends_with("has no runner-3"), "{failure}");
-    }
-
-    #[test]
-    fn finds_whole_installations_but_no_folder_with_credentials() {
-        let home = tempfile::tempdir().expect("a folder");
-        let inside = |name: &str| home.path().join(name);
-        let path = [".cargo/bin", ".local/bin", "venv/bin", "venv/tools", "bin"].map(inside);
-        path.iter()
-            .for_each(|it| std::fs::create_dir_all(it).expect("made"));
-        let found = path
-            .iter()
-            .flat_map(|it| installation(it, home.path()))
-            .chain(["/usr/bin".into()]);
-        assert_eq!(
-            outermost(found.collect(), |_| true),
-            [".cargo/bin", ".local/bin", "bin", "venv"].map(inside)
-        );
     }
 }

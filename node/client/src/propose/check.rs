@@ -59,7 +59,8 @@ pub struct Check {
 }
 
 impl Check {
-    pub(super) fn of(check: &CheckV1) -> Check {
+    /// A check of the constitution.
+    pub fn of(check: &CheckV1) -> Check {
         let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
         let terms = &check.terms;
         Check {
@@ -125,6 +126,21 @@ impl Check {
         Ok(check)
     }
 
+    /// Fills each empty list of paths with its defaults at a feature level.
+    #[must_use]
+    pub fn with_defaults(mut self, feature_level: u64) -> Check {
+        if self.paths.is_empty() {
+            self.paths = self.usual_paths();
+        }
+        if self.dependency_paths.is_empty() {
+            self.dependency_paths = super::dependency_paths::of_setup(&self.setup);
+        }
+        if self.test_paths.is_empty() && !self.no_test_paths && feature_level >= SCOPE_LEVEL {
+            self.test_paths = usual_test_paths();
+        }
+        self
+    }
+
     /// The default defining paths, for the command and the setup.
     pub fn usual_paths(&self) -> Vec<String> {
         defining_paths::of_commands(&self.command, &self.setup)
@@ -153,7 +169,12 @@ impl Check {
 
     /// The typed prefixes and patterns. A default is left out, because most defaults match nothing in one project.
     pub(super) fn definition(&self) -> Definition {
-        let defaults = [self.usual_paths(), usual_test_paths()].concat();
+        let defaults = [
+            self.usual_paths(),
+            usual_test_paths(),
+            super::dependency_paths::of_setup(&self.setup),
+        ]
+        .concat();
         let patterns = self
             .paths
             .iter()
@@ -228,14 +249,10 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
         return Err(usage(&format!("{} has no runner", check.repository))
             .hint("enrol one with redlatch enrol, and admit it"));
     }
-    if check.paths.is_empty() {
-        check.paths = check.usual_paths();
-    }
-    if check.test_paths.is_empty() && !check.no_test_paths && in_force.feature_level >= SCOPE_LEVEL
-    {
-        check.test_paths = usual_test_paths();
-    }
-    check.record().map_err(|it| usage(&it))
+    check
+        .with_defaults(in_force.feature_level)
+        .record()
+        .map_err(|it| usage(&it))
 }
 
 /// The enrolled runners of a repository.

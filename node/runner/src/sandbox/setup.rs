@@ -20,8 +20,8 @@ use crate::config::SandboxConfig;
 const SCRIPT: &str = include_str!("setup.sh");
 /// How the last line of the script's output begins.
 const HAS_READ: &str = "redlatch: besides its dependency files, the setup has read:";
-/// Lets a command use the virtual environment that its setup makes.
-const USE_VENV: &str = r#"PATH="$PWD/.venv/bin:$PATH""#;
+/// Lets a command use the programs that its setup installs: in a virtual environment, or in the home folder.
+const SET_PATH: &str = r#"PATH="$PWD/.venv/bin:$HOME/.local/bin:$PATH""#;
 /// How long a result is used. Dependencies without a lock file change, and so do toolchains.
 const AGE_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// The ending of a result with all that the setup has installed.
@@ -142,7 +142,7 @@ impl Bubblewrap {
         let listed = String::from_iter(setup.dependency_files.iter().map(|it| format!("{it}\0")));
         let archive = write_shared(folder.join("result"), b"")?;
         let script = format!(
-            "only_downloads={}\nsetup() {{\n{USE_VENV}\n{}\n}}\n{SCRIPT}",
+            "only_downloads={}\nsetup() {{\n{SET_PATH}\n{}\n}}\n{SCRIPT}",
             if is_for_cache { "yes" } else { "" },
             self_checking(&setup.command, Path::new("/check/pipes"))?
         );
@@ -185,11 +185,11 @@ impl Bubblewrap {
             // Each command has another folder then, and an installation does not survive a move.
             let command = self_checking(&setup.command, Path::new("../setup-pipes"))?;
             check.before = format!(
-                "{USE_VENV}\n(\n{command}\n) >../setup.log 2>&1 || {{ cat ../setup.log; exit 1; }}\n"
+                "{SET_PATH}\n(\n{command}\n) >../setup.log 2>&1 || {{ cat ../setup.log; exit 1; }}\n"
             );
             return Ok((SetupEnd::Ran, self.run_program(check).await?));
         }
-        check.before = format!("{USE_VENV}\n");
+        check.before = format!("{SET_PATH}\n");
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let cached = self
             .0

@@ -8,6 +8,7 @@
 mod checks;
 mod evidence;
 mod terms;
+mod trial;
 
 use std::fmt::Write;
 
@@ -19,6 +20,7 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, IntentDigest};
 
 pub use evidence::{manifest_terms, measured_terms};
+pub use trial::TrialVerdict;
 
 /// The text about `intent`: one fact on each line, and a line feed at the end.
 pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> String {
@@ -73,6 +75,9 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
         .flat_map(|it| measured_terms(it))
     {
         line(name, &value);
+    }
+    for it in trial::lines(intent) {
+        line("tried by the proposer", &it);
     }
     line("risk", &intent.risk);
     line("tier", &intent.tier);

@@ -34,7 +34,10 @@ struct Listen {
 #[serde(default)]
 pub(crate) struct Sandbox {
     pub(crate) toolchains: Vec<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hidden: Vec<PathBuf>,
     pub(crate) network: bool,
+    pub(crate) setup_network: bool,
     pub(crate) cache: bool,
     pub(crate) environment: BTreeMap<String, String>,
 }

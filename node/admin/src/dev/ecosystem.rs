@@ -1,0 +1,483 @@
+//! Proposes a setup and a check from the files of a project.
+
+use std::collections::BTreeSet;
+
+use toml::{Table, Value};
+
+/// Names that projects give to the dependencies of their tests.
+const TEST_NAMES: [&str; 3] = ["test", "tests", "testing"];
+/// Files with the dependencies of tests. The first one that exists counts.
+const TEST_REQUIREMENTS: [&str; 12] = [
+    "requirements-test.txt",
+    "requirements_test.txt",
+    "test-requirements.txt",
+    "requirements/test.txt",
+    "requirements/tests.txt",
+    "requirements/testing.txt",
+    "tests/requirements.txt",
+    "requirements-dev.txt",
+    "requirements_dev.txt",
+    "dev-requirements.txt",
+    "requirements/dev.txt",
+    "requirements/development.txt",
+];
+/// Python packages of a repository that no installation contains.
+const UNINSTALLED: [&str; 8] = [
+    "test", "tests", "docs", "examples", "scripts", "setup", "conftest", "noxfile",
+];
+/// Makes Gradle download all dependencies without compiling.
+const GRADLE_FETCH: &str = "allprojects { task fetchAll { doLast { configurations.findAll { it.canBeResolved }.each { \
+    it.incoming.artifactView { lenient true }.files.files } } } }";
+/// How deep below the top the projects of a repository are searched.
+const DEPTH_MAX: usize = 2;
+
+/// The files of a commit, and the programs of the user.
+#[derive(Clone, Copy)]
+pub(super) struct Files<'a> {
+    pub(super) paths: &'a BTreeSet<String>,
+    /// Returns the text of a file.
+    pub(super) read: &'a dyn Fn(&str) -> String,
+    pub(super) has_program: &'a dyn Fn(&str) -> bool,
+}
+
+/// The commands for a project. Each may be empty.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Commands {
+    pub(super) setup: String,
+    pub(super) check: String,
+}
+
+/// What an installation of the project would be called.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Names {
+    /// Top-level packages and modules of Python.
+    pub(super) modules: BTreeSet<String>,
+    /// Whether some of them lie below `src`.
+    pub(super) has_src: bool,
+    /// Packages and programs.
+    pub(super) packages: BTreeSet<String>,
+}
+
+/// One folder of the files.
+struct Folder<'a> {
+    files: Files<'a>,
+    /// Empty, or a path with a slash at its end.
+    prefix: &'a str,
+}
+
+impl Files<'_> {
+    /// The commands for the project at the top. Without one, those for the projects in its folders.
+    pub(super) fn commands(self) -> Commands {
+        let is_plain = |it: char| it.is_alphanumeric() || "/._-".contains(it);
+        let folders = self
+            .paths
+            .iter()
+            .map(|it| it.rfind('/').map_or("", |at| &it[..=at]));
+        let folders = folders.filter(|it| {
+            it.matches('/').count() <= DEPTH_MAX
+                && it.chars().all(is_plain)
+                && !it.starts_with(['.', '-'])
+        });
+        let mut found: Vec<(&str, Commands)> = Vec::new();
+        for prefix in BTreeSet::from_iter(folders) {
+            let is_example = prefix.split('/').any(|it| UNINSTALLED.contains(&it));
+            if !is_example && found.iter().all(|(above, _)| !prefix.starts_with(above)) {
+                found.extend(
+                    Folder {
+                        files: self,
+                        prefix,
+                    }
+                    .commands()
+                    .map(|it| (prefix, it)),
+                );
+            }
+        }
+        let joined = |command: fn(&Commands) -> &String| {
+            let given = found.iter().filter(|(_, it)| !command(it).is_empty());
+            let lines = given.map(|(prefix, it)| match prefix.strip_suffix('/') {
+                Some(folder) => format!("(cd {folder} && {})", command(it)),
+                None => command(it).clone(),
+            });
+            Vec::from_iter(lines).join(" && ")
+        };
+        let has_target = || {
+            (self.read)("Makefile")
+                .lines()
+                .any(|it| it.starts_with("test:"))
+        };
+        match joined(|it| &it.check) {
+            check if check.is_empty() && has_target() => Commands {
+                setup: String::new(),
+                check: "make test".to_owned(),
+            },
+            check => Commands {
+                setup: joined(|it| &it.setup),
+                check,
+            },
+        }
+    }
+
+    pub(super) fn names(self) -> Names {
+        let (mut names, top) = (
+            Names::default(),
+            Folder {
+                files: self,
+                prefix: "",
+            },
+        );
+        for path in self.paths {
+            let inner = path.strip_prefix("src/").unwrap_or(path);
+            let module = inner
+                .strip_suffix("/__init__.py")
+                .or(inner.strip_suffix(".py"));
+            if let Some(module) = module.filter(|it| !it.contains('/') && !UNINSTALLED.contains(it))
+            {
+                names.modules.insert(module.to_owned());
+                names.has_src |= inner != path;
+            }
+            let program = path
+                .strip_prefix("cmd/")
+                .and_then(|it| it.strip_suffix("/main.go"));
+            names.packages.extend(program.map(str::to_owned));
+        }
+        let (cargo, python, node) = (
+            top.toml("Cargo.toml"),
+            top.toml("pyproject.toml"),
+            top.package(),
+        );
+        let programs = at(&cargo, "bin")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+            .map(|it| at(it, "name"));
+        let named = programs.chain([
+            at(&cargo, "package.name"),
+            at(&python, "project.name"),
+            at(&python, "tool.poetry.name"),
+        ]);
+        let go = top.text("go.mod");
+        let module = go
+            .lines()
+            .find_map(|it| it.strip_prefix("module ")?.trim().rsplit('/').next());
+        let all = named
+            .map(|it| it?.as_str())
+            .chain([node["name"].as_str(), module]);
+        names.packages.extend(all.flatten().map(str::to_owned));
+        // A name becomes a part of a path.
+        names.packages.retain(|it| {
+            it.split('/')
+                .all(|part| !part.is_empty() && !part.starts_with('.'))
+        });
+        names
+    }
+}
+
+/// The value under a key with dots.
+fn at<'a>(value: &'a Value, key: &str) -> Option<&'a Value> {
+    key.split('.').try_fold(value, Value::get)
+}
+
+/// The name under which a table has the dependencies of the tests.
+fn test_name(table: Option<&Value>) -> Option<&'static str> {
+    TEST_NAMES
+        .into_iter()
+        .chain(["dev"])
+        .find(|it| table.is_some_and(|table| table.get(it).is_some()))
+}
+
+fn commands(setup: impl Into<String>, check: impl Into<String>) -> Option<Commands> {
+    Some(Commands {
+        setup: setup.into(),
+        check: check.into(),
+    })
+}
+
+impl Folder<'_> {
+    fn has(&self, name: &str) -> bool {
+        self.files.paths.contains(&format!("{}{name}", self.prefix))
+    }
+
+    fn text(&self, name: &str) -> String {
+        match self.has(name) {
+            true => (self.files.read)(&format!("{}{name}", self.prefix))
+                .trim_start_matches('\u{feff}')
+                .to_owned(),
+            false => String::new(),
+        }
+    }
+
+    fn toml(&self, name: &str) -> Value {
+        self.text(name).parse::<Table>().unwrap_or_default().into()
+    }
+
+    fn package(&self) -> serde_json::Value {
+        serde_json::from_str(&self.text("package.json")).unwrap_or_default()
+    }
+
+    fn commands(&self) -> impl Iterator<Item = Commands> + use<> {
+        [
+            self.python(),
+            self.node(),
+            self.cargo(),
+            self.go(),
+            self.maven().or_else(|| self.gradle()),
+        ]
+        .into_iter()
+        .flatten()
+    }
+
+    fn python(&self) -> Option<Commands> {
+        let project = self.toml("pyproject.toml");
+        let (extra, group) = (
+            test_name(at(&project, "project.optional-dependencies")),
+            test_name(at(&project, "dependency-groups")),
+        );
+        let is_poetry = at(&project, "tool.poetry").is_some() || self.has("poetry.lock");
+        let is_package = at(&project, "project").is_some()
+            || self.has("setup.py")
+            || self.text("setup.cfg").contains("[metadata]");
+        let mut listed = Vec::from_iter(self.has("requirements.txt").then_some("requirements.txt"));
+        listed.extend(TEST_REQUIREMENTS.into_iter().find(|it| self.has(it)));
+        let tool = |name: &str| match (self.files.has_program)(name) {
+            true => name.to_owned(),
+            false => format!(
+                "python3 -m venv ~/tool && ~/tool/bin/pip install -q {name} && ~/tool/bin/{name}"
+            ),
+        };
+        let option = |name: &str, value: Option<&str>| {
+            value
+                .map(|it| format!(" --{name} {it}"))
+                .unwrap_or_default()
+        };
+        let setup = if self.has("uv.lock") {
+            format!(
+                "{} sync --frozen{}{} && {} pip install -q pytest",
+                tool("uv"),
+                option("extra", extra),
+                option("group", group),
+                tool("uv").rsplit(' ').next()?
+            )
+        } else if is_poetry {
+            let with = option("with", test_name(at(&project, "tool.poetry.group")));
+            format!(
+                "export POETRY_VIRTUALENVS_IN_PROJECT=true && {} install --no-interaction --all-extras{with}",
+                tool("poetry")
+            )
+        } else if is_package || !listed.is_empty() && self.has_python_files() {
+            // For an extra that the project lacks, pip only warns.
+            let extras = extra.map_or_else(|| TEST_NAMES.join(","), str::to_owned);
+            let own = if is_package {
+                format!(" -e '.[{extras}]'")
+            } else {
+                String::new()
+            };
+            let files = String::from_iter(listed.iter().map(|it| format!(" -r {it}")));
+            let upgrade = group.map_or("", |_| " && .venv/bin/pip install -q -U pip");
+            format!(
+                "python3 -m venv .venv{upgrade} && .venv/bin/pip install -q pytest{own}{files}{}",
+                option("group", group)
+            )
+        } else {
+            return None;
+        };
+        match self.has("manage.py")
+            && !self.has("pytest.ini")
+            && at(&project, "tool.pytest").is_none()
+        {
+            true => commands(setup, ".venv/bin/python manage.py test"),
+            false => commands(setup, ".venv/bin/python -m pytest"),
+        }
+    }
+
+    fn has_python_files(&self) -> bool {
+        self.files
+            .paths
+            .iter()
+            .any(|it| it.starts_with(self.prefix) && it.ends_with(".py"))
+    }
+
+    fn node(&self) -> Option<Commands> {
+        let package = self.package();
+        package["scripts"]["test"]
+            .as_str()
+            .filter(|it| !it.contains("no test specified"))?;
+        let pinned = package["packageManager"].as_str().unwrap_or_default();
+        let uses = |name, lock| pinned.starts_with(name) || pinned.is_empty() && self.has(lock);
+        let (name, install) = if uses("pnpm", "pnpm-lock.yaml") {
+            ("pnpm", "install")
+        } else if uses("yarn", "yarn.lock") {
+            (
+                "yarn",
+                if self.has(".yarnrc.yml") {
+                    "install"
+                } else {
+                    "install --frozen-lockfile"
+                },
+            )
+        } else if self.has("package-lock.json") || self.has("npm-shrinkwrap.json") {
+            return commands("npm ci", "npm test");
+        } else {
+            return commands("npm install", "npm test");
+        };
+        let get = if !pinned.is_empty() && (self.files.has_program)("corepack") {
+            "mkdir -p ~/.local/bin && corepack enable --install-directory ~/.local/bin && "
+                .to_owned()
+        } else if (self.files.has_program)(name) {
+            String::new()
+        } else {
+            format!("npm install -g --prefix ~/.local {name} && ")
+        };
+        commands(format!("{get}{name} {install}"), format!("{name} test"))
+    }
+
+    fn cargo(&self) -> Option<Commands> {
+        self.has("Cargo.toml")
+            .then(|| commands("cargo fetch", "cargo test --workspace --offline"))?
+    }
+
+    fn go(&self) -> Option<Commands> {
+        self.has("go.mod")
+            .then(|| commands("go mod download", "go test ./..."))?
+    }
+
+    /// Maven downloads a part of its test plugin only when tests start. So the setup starts them, and selects no method.
+    fn maven(&self) -> Option<Commands> {
+        let program = if self.has("mvnw") { "./mvnw" } else { "mvn" };
+        let none = "-Dtest='*#none' -DfailIfNoTests=false -Dsurefire.failIfNoSpecifiedTests=false";
+        self.has("pom.xml").then(|| {
+            commands(
+                format!("{program} -B -q test {none}"),
+                format!("{program} -B -o test"),
+            )
+        })?
+    }
+
+    fn gradle(&self) -> Option<Commands> {
+        let is_used = [
+            "build.gradle",
+            "build.gradle.kts",
+            "settings.gradle",
+            "settings.gradle.kts",
+        ]
+        .iter()
+        .any(|it| self.has(it));
+        let program = if self.has("gradlew") {
+            "./gradlew --no-daemon"
+        } else {
+            "gradle --no-daemon"
+        };
+        let setup =
+            format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} -q -I /tmp/fetch fetchAll");
+        is_used.then(|| commands(setup, format!("{program} --offline test")))?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes `PATH` or `PATH=TEXT` for each file. The user has only uv and yarn.
+    fn with_files<T>(files: &[&str], call: fn(Files<'_>) -> T) -> T {
+        let files = Vec::from_iter(
+            files
+                .iter()
+                .map(|it| it.split_once('=').unwrap_or((it, ""))),
+        );
+        let text = |path: &str| {
+            files
+                .iter()
+                .find(|it| it.0 == path)
+                .map_or("", |it| it.1)
+                .to_owned()
+        };
+        call(Files {
+            paths: &files.iter().map(|it| it.0.to_owned()).collect(),
+            read: &text,
+            has_program: &|name| ["uv", "yarn"].contains(&name),
+        })
+    }
+
+    #[test]
+    fn proposes_the_commands_of_each_ecosystem() {
+        let tested = r#"package.json={"scripts": {"test": "jest"}}"#;
+        let table: [(&[&str], &str, &str); 12] = [
+            (
+                &["pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []"],
+                "pytest -e '.[tests]'",
+                "-m pytest",
+            ),
+            (
+                &["a.py", "requirements.txt", "requirements-dev.txt"],
+                "pytest -r requirements.txt -r requirements-dev.txt",
+                "-m pytest",
+            ),
+            (
+                &["uv.lock", "pyproject.toml=[dependency-groups]\ntest = []"],
+                "uv sync --frozen --group test",
+                "-m pytest",
+            ),
+            (
+                &["pyproject.toml=[tool.poetry]"],
+                "~/tool/bin/poetry install",
+                "-m pytest",
+            ),
+            (&[tested, "package-lock.json"], "npm ci", "npm test"),
+            (
+                &[tested, "pnpm-lock.yaml"],
+                "~/.local pnpm && pnpm install",
+                "pnpm test",
+            ),
+            (
+                &[tested, "yarn.lock"],
+                "yarn install --frozen-lockfile",
+                "yarn test",
+            ),
+            (
+                &["Cargo.toml", "inner/Cargo.toml", "package.json={}"],
+                "cargo fetch",
+                "cargo test --workspace --offline",
+            ),
+            (&["pom.xml", "mvnw"], "./mvnw -B", "./mvnw -B -o test"),
+            (
+                &["build.gradle.kts"],
+                "fetchAll",
+                "gradle --no-daemon --offline test",
+            ),
+            (
+                &["api/go.mod", "core/Cargo.toml", "examples/a/go.mod"],
+                "(cd api && go mod download)",
+                "go test ./...) && (cd core && cargo test --workspace --offline)",
+            ),
+            (&["Makefile=test:\n\ttrue"], "", "make test"),
+        ];
+        for (files, setup, check) in table {
+            let found = with_files(files, |it| it.commands());
+            assert!(
+                found.setup.contains(setup) && found.check.ends_with(check),
+                "{found:?}"
+            );
+        }
+        assert_eq!(
+            with_files(&["README", "requirements.txt"], |it| it.commands()),
+            Commands::default()
+        );
+    }
+
+    #[test]
+    fn names_what_an_installation_would_contain() {
+        let files = [
+            "src/calc/__init__.py",
+            "src/calc/a.py",
+            "tests/__init__.py",
+            "setup.py",
+            "cmd/tool/main.go",
+            r#"package.json={"name": "../x"}"#,
+        ];
+        let names = with_files(&files, |it| it.names());
+        assert_eq!(Vec::from_iter(names.modules), ["calc"]);
+        assert_eq!(
+            (names.has_src, Vec::from_iter(names.packages)),
+            (true, vec!["tool".to_owned()])
+        );
+    }
+}

@@ -1,0 +1,124 @@
+//! Reads what `redlatch dev` must know about the user's project.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use redlatch_client::environment;
+use redlatch_client::git::Git;
+use redlatch_terminal::output;
+
+use super::ecosystem::{Commands, Files, Names};
+use super::toolchains::Host;
+use crate::found::init::runner::Sandbox;
+
+/// The default branch of a project. A repository that cannot be read gives an empty survey.
+#[derive(Default)]
+pub(crate) struct Survey {
+    pub(super) commands: Commands,
+    names: Names,
+    /// The top of the user's clone, if the repository is one.
+    pub(super) top: Option<PathBuf>,
+}
+
+impl Survey {
+    /// Takes a path or a URL.
+    pub(crate) fn of(repo: &str) -> Survey {
+        if Path::new(repo).is_dir() {
+            let git = Git::in_folder(Path::new(repo));
+            let top = git.line(&["rev-parse", "--show-toplevel"]).ok();
+            return Survey {
+                top: top.and_then(|it| Path::new(&it).canonicalize().ok()),
+                ..Survey::of_clone(&git)
+            };
+        }
+        let cloned = tempfile::tempdir().ok().and_then(|folder| {
+            let clone = [
+                "clone",
+                "-q",
+                "--bare",
+                "--depth=1",
+                "--template=",
+                "--end-of-options",
+                repo,
+                folder.path().to_str()?,
+            ];
+            Git::in_folder(Path::new("."))
+                .for_remote()
+                .run(&clone)
+                .ok()?;
+            Some(Survey::of_clone(&Git::of_directory(folder.path())))
+        });
+        cloned.unwrap_or_default()
+    }
+
+    fn of_clone(git: &Git) -> Survey {
+        let tracked = git
+            .line(&["symbolic-ref", "refs/remotes/origin/HEAD"])
+            .unwrap_or_default();
+        let branches = [
+            &tracked.replacen("remotes/origin", "heads", 1),
+            &tracked,
+            "refs/heads/main",
+            "refs/heads/master",
+            "HEAD",
+        ];
+        let listed = branches.iter().find_map(|it| {
+            Some((
+                *it,
+                git.run(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", it])
+                    .ok()?,
+            ))
+        });
+        let (branch, listed) = listed.unwrap_or_default();
+        let listed = String::from_utf8_lossy(&listed);
+        let read = |path: &str| {
+            // A partial clone has the content of its own branch only.
+            let content = [branch, "HEAD"]
+                .iter()
+                .find_map(|it| git.run(&["cat-file", "blob", &format!("{it}:{path}")]).ok());
+            String::from_utf8_lossy(&content.unwrap_or_default()).into_owned()
+        };
+        let folders = environment::variable("PATH").unwrap_or_default();
+        let files = Files {
+            paths: &BTreeSet::from_iter(listed.split_terminator('\0').map(str::to_owned)),
+            read: &read,
+            has_program: &|name| std::env::split_paths(&folders).any(|it| it.join(name).is_file()),
+        };
+        Survey {
+            commands: files.commands(),
+            names: files.names(),
+            top: None,
+        }
+    }
+
+    pub(super) fn host<'a>(&'a self, organism: &'a Path) -> Host<'a> {
+        Host {
+            variables: &environment::text,
+            project: self.top.as_deref(),
+            names: &self.names,
+            organism,
+        }
+    }
+
+    /// The sandbox for a check of this project. Names the installed copies that it hides.
+    pub(crate) fn sandbox(
+        &self,
+        organism: &Path,
+        command: &str,
+        setup: &str,
+        network: bool,
+    ) -> Sandbox {
+        let sandbox = self.host(organism).sandbox(command, setup, network);
+        for copy in sandbox
+            .hidden
+            .iter()
+            .filter(|it| Some(*it) != self.top.as_ref())
+        {
+            output::note(&format!(
+                "the check does not see {}, which is an installed copy of the project",
+                copy.display()
+            ));
+        }
+        sandbox
+    }
+}

@@ -1,0 +1,377 @@
+//! Describes a sandbox that has the programs of the user's terminal, but neither the project nor an installed copy of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::ecosystem::Names;
+use crate::found::init::runner::Sandbox;
+
+/// Reads a variable of the user.
+pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// Variables that name the folder of a toolchain, each with its default in the home folder.
+const ROOTS: [(&str, Option<&str>); 6] = [
+    ("RUSTUP_HOME", Some(".rustup")),
+    ("PYENV_ROOT", Some(".pyenv")),
+    ("VOLTA_HOME", Some(".volta")),
+    ("ASDF_DATA_DIR", Some(".asdf")),
+    ("JAVA_HOME", None),
+    ("GOROOT", None),
+];
+/// Variables that lead package managers to a proxy, a mirror or its certificate authority.
+const NETWORK_VARIABLES: [&str; 15] = [
+    "http_proxy",
+    "https_proxy",
+    "no_proxy",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "NO_PROXY",
+    "SSL_CERT_FILE",
+    "REQUESTS_CA_BUNDLE",
+    "PIP_CERT",
+    "NODE_EXTRA_CA_CERTS",
+    "PIP_INDEX_URL",
+    "UV_DEFAULT_INDEX",
+    "npm_config_registry",
+    "COREPACK_NPM_REGISTRY",
+    "GOPROXY",
+];
+/// The variables that depend on the project and its check.
+pub(super) const PROJECT_VARIABLES: [&str; 4] = [
+    "CARGO_HOME",
+    "CARGO_NET_OFFLINE",
+    "CARGO_TARGET_DIR",
+    "PYTHONPATH",
+];
+
+/// The user's machine, as a check needs it.
+pub(super) struct Host<'a> {
+    pub(super) variables: Variables<'a>,
+    /// The top of the user's clone, without links.
+    pub(super) project: Option<&'a Path>,
+    pub(super) names: &'a Names,
+    pub(super) organism: &'a Path,
+}
+
+impl Host<'_> {
+    fn home(&self) -> PathBuf {
+        (self.variables)("HOME").unwrap_or_default().into()
+    }
+
+    /// The path in the checkout that stands for a path of the project. A virtual environment there is a toolchain.
+    fn in_project(&self, path: &Path) -> Option<PathBuf> {
+        let real = path.canonicalize().unwrap_or(path.to_owned());
+        let inner = real.strip_prefix(self.project?).ok()?;
+        let mut above = real.ancestors().take(inner.components().count());
+        (!above.any(|it| it.join("pyvenv.cfg").exists()))
+            .then(|| Path::new("$CHECKOUT").join(inner))
+    }
+
+    /// Whether a sandbox may show this folder.
+    pub(super) fn may_show(&self, folder: &Path) -> bool {
+        !self.organism.starts_with(folder)
+            && !self.home().starts_with(folder)
+            && self.in_project(folder).is_none()
+    }
+
+    /// The sandbox for a check with this command and setup.
+    pub(super) fn sandbox(&self, command: &str, setup: &str, network: bool) -> Sandbox {
+        let (home, listed) = (self.home(), (self.variables)("PATH").unwrap_or_default());
+        let listed = Vec::from_iter(
+            std::env::split_paths(&listed).filter(|it| it.is_absolute() && it.is_dir()),
+        );
+        let path = listed
+            .iter()
+            .map(|it| self.in_project(it).unwrap_or(it.clone()));
+        let path = std::env::join_paths(path).unwrap_or_default();
+        let mut environment =
+            BTreeMap::from([("PATH".to_owned(), path.to_string_lossy().into_owned())]);
+        let mut set = |name: &str, value: &dyn AsRef<Path>| {
+            environment.insert(name.to_owned(), value.as_ref().display().to_string())
+        };
+
+        let outside = Vec::from_iter(
+            listed
+                .into_iter()
+                .filter(|it| self.in_project(it).is_none()),
+        );
+        let mut found = Vec::from_iter(outside.iter().flat_map(|it| installation(it, &home)));
+        let linked = Vec::from_iter(outside.iter().flat_map(|it| link_targets(it, &home)));
+        for (name, default) in ROOTS {
+            let folder = (self.variables)(name)
+                .map(PathBuf::from)
+                .or(default.map(|it| home.join(it)));
+            if let Some(folder) = folder.filter(|it| it.is_dir()) {
+                set(name, &folder);
+                found.push(folder);
+            }
+        }
+        // A value with a login stays outside, because candidates read the variables.
+        for (name, value) in NETWORK_VARIABLES
+            .iter()
+            .filter_map(|it| Some((it, (self.variables)(it).filter(|it| !it.contains('@'))?)))
+        {
+            set(name, &value);
+            found.extend(Some(PathBuf::from(value)).filter(|it| {
+                it.is_absolute() && it.is_file() && !it.starts_with("/etc/ssl/certs")
+            }));
+        }
+        if !site_packages(&home.join(".local")).is_empty() {
+            set("PYTHONUSERBASE", &home.join(".local"));
+            found.push(home.join(".local/lib"));
+        }
+        let cargo = (self.variables)("CARGO_HOME").map_or(home.join(".cargo"), PathBuf::from);
+        let is_offline = !network && setup.is_empty();
+        if is_offline && cargo.is_dir() {
+            set("CARGO_HOME", &cargo);
+            found.extend(["registry", "git"].map(|it| cargo.join(it)));
+        }
+        let is_cargo = command.split_whitespace().any(|it| it == "cargo");
+        if is_cargo {
+            set("CARGO_TARGET_DIR", &"$HOME/target");
+            set("CARGO_NET_OFFLINE", &is_offline.to_string());
+        }
+        let mut hidden = self.installed_copies(&found, &linked);
+        // Without a setup, nothing installs the commit's packages.
+        if setup.is_empty()
+            && !self.names.modules.is_empty()
+            && (self.names.has_src || !hidden.is_empty())
+        {
+            set(
+                "PYTHONPATH",
+                &if self.names.has_src {
+                    "$CHECKOUT/src"
+                } else {
+                    "$CHECKOUT"
+                },
+            );
+        }
+        hidden.extend(self.project.map(Path::to_owned));
+        found.extend(linked);
+        // A folder that contains the project is covered there, so a toolchain in the project needs its own entry.
+        let (inner, outer) = found
+            .into_iter()
+            .partition(|it| self.project.is_some_and(|project| it.starts_with(project)));
+        let toolchains = [outer, inner]
+            .map(|it| outermost(it, |it| self.may_show(it)))
+            .concat();
+        Sandbox {
+            toolchains,
+            hidden,
+            network,
+            setup_network: true,
+            cache: is_cargo || network,
+            environment,
+        }
+    }
+
+    /// The copies of the project among these installations, and among those that programs link to.
+    fn installed_copies(&self, installations: &[PathBuf], linked: &[PathBuf]) -> Vec<PathBuf> {
+        let Names {
+            modules, packages, ..
+        } = self.names;
+        // Another program's own environment may need the project as a library.
+        let own = linked
+            .iter()
+            .filter(|it| packages.iter().any(|name| it.ends_with(name)));
+        let versions = installations
+            .iter()
+            .flat_map(|it| entries(&it.join("versions")));
+        let user = self.home().join(".local");
+        let mut copies = BTreeSet::new();
+        for folder in installations
+            .iter()
+            .chain(own)
+            .cloned()
+            .chain(versions)
+            .chain([user])
+        {
+            for site in site_packages(&folder) {
+                copies.extend(
+                    modules
+                        .iter()
+                        .flat_map(|it| [site.join(it), site.join(format!("{it}.py"))]),
+                );
+            }
+            let is_for_programs = folder.ends_with(".cargo/bin")
+                || folder.ends_with("go/bin") && !folder.join("go").exists();
+            let packages = packages.iter().map(|it| match is_for_programs {
+                true => folder.join(it),
+                false => folder.join("lib/node_modules").join(it),
+            });
+            copies.extend(packages);
+        }
+        copies
+            .into_iter()
+            .filter(|it| it.exists() && self.in_project(it).is_none())
+            .collect()
+    }
+}
+
+fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|it| it.path())
+}
+
+/// The folders in which an installation has packages of Python.
+fn site_packages(installation: &Path) -> Vec<PathBuf> {
+    let is_python = |it: &PathBuf| {
+        it.file_name()
+            .is_some_and(|it| it.to_string_lossy().starts_with("python"))
+    };
+    let versions = entries(&installation.join("lib")).filter(is_python);
+    versions
+        .flat_map(|it| [it.join("site-packages"), it.join("dist-packages")])
+        .filter(|it| it.is_dir())
+        .collect()
+}
+
+/// What the programs in a folder of `PATH` need: the folder, the libraries beside it, and their interpreter.
+fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
+    let with_parent = |folder: &Path| {
+        let is_part = ["bin", "shims"].iter().any(|it| folder.ends_with(it));
+        // These folders also hold credentials.
+        let is_private =
+            |it: &&Path| *it == home || it.ends_with(".cargo") || it.ends_with(".local");
+        match folder.parent().filter(|_| is_part) {
+            Some(parent) if is_private(&parent) => vec![folder.to_owned(), parent.join("lib")],
+            Some(parent) => vec![folder.to_owned(), parent.to_owned()],
+            None => vec![folder.to_owned()],
+        }
+    };
+    // The interpreter of a virtual environment is a link to another installation, perhaps through further links.
+    let links = ["python", "python3"].map(|it| folder.join(it));
+    let interpreters = links
+        .iter()
+        .flat_map(|it| [it.read_link().ok(), it.canonicalize().ok()])
+        .flatten();
+    let interpreters = Vec::from_iter(interpreters.filter(|it| it.is_absolute()));
+    let other = interpreters
+        .iter()
+        .filter_map(|it| it.parent())
+        .flat_map(with_parent);
+    with_parent(folder).into_iter().chain(other).collect()
+}
+
+/// What the links in a folder of `PATH` lead to, as those of pipx do: a whole installation, or only the file.
+fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
+    let targets = entries(folder)
+        .filter(|it| it.is_symlink())
+        .filter_map(|it| it.canonicalize().ok());
+    let is_installation = |it: &Path| {
+        ["pyvenv.cfg", "lib", "libexec"]
+            .iter()
+            .any(|part| it.join(part).exists())
+    };
+    let needed = targets
+        .filter(|it| it.is_file() && !is_system(it))
+        .flat_map(|target| {
+            match target
+                .parent()
+                .filter(|it| it.ends_with("bin") && it.parent().is_some_and(is_installation))
+            {
+                Some(programs) => installation(programs, home),
+                None => vec![target],
+            }
+        });
+    needed.collect()
+}
+
+/// Whether every sandbox shows this path.
+fn is_system(path: &Path) -> bool {
+    ["/usr", "/bin", "/sbin", "/lib"]
+        .iter()
+        .any(|it| path.starts_with(it))
+}
+
+/// The existing and allowed folders outside the system's own, without those that lie in another one.
+pub(super) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
+    let plain = folders
+        .iter()
+        .map(|it| it.components().collect::<PathBuf>());
+    let folders: BTreeSet<PathBuf> = plain
+        .filter(|it| it.exists() && !is_system(it) && is_allowed(it))
+        .collect();
+    let is_outermost = |it: &&PathBuf| !it.ancestors().skip(1).any(|above| folders.contains(above));
+    folders.iter().filter(is_outermost).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shows_whole_installations_but_no_credentials_and_no_copy_of_the_project() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let home = folder.path().canonicalize().expect("a path");
+        let inside = |name: &str| home.join(name);
+        let (copy, lint) = (
+            "app/.venv/lib/python3.11/site-packages/calc",
+            ".local/share/pipx/venvs/lint",
+        );
+        let files = format!(
+            ".cargo/bin/calc .local/lib/python3.11/site-packages/six.py .local/bin/a .nvm/v20/bin/node app/bin/calc \
+             app/.venv/bin/pytest app/.venv/pyvenv.cfg {copy}/a.py {lint}/bin/lint {lint}/pyvenv.cfg dotfiles/bin/own"
+        );
+        for file in files.split(' ').map(inside) {
+            fs::create_dir_all(file.parent().expect("a folder"))
+                .and_then(|()| fs::write(file, ""))
+                .expect("written");
+        }
+        for (target, name) in [
+            (&*format!("{lint}/bin/lint"), "lint"),
+            ("dotfiles/bin/own", "own"),
+            ("app/bin/calc", "calc"),
+        ] {
+            std::os::unix::fs::symlink(inside(target), inside(".local/bin").join(name))
+                .expect("linked");
+        }
+        let path = [
+            "app/bin",
+            "app/.venv/bin",
+            ".cargo/bin",
+            ".local/bin",
+            ".nvm/v20/bin",
+        ]
+        .map(inside);
+        let path = std::env::join_paths(path)
+            .expect("plain")
+            .into_string()
+            .ok();
+        let names = Names {
+            modules: ["calc".to_owned()].into(),
+            has_src: true,
+            packages: ["calc".to_owned()].into(),
+        };
+        let host = Host {
+            variables: &|name| match name {
+                "HOME" => Some(home.display().to_string()),
+                "PATH" => path.clone(),
+                "https_proxy" => Some("http://me:secret@proxy".to_owned()),
+                _ => None,
+            },
+            project: Some(&inside("app")),
+            names: &names,
+            organism: &inside("organism"),
+        };
+        let sandbox = host.sandbox("pytest", "", false);
+        let shown = [
+            ".cargo/bin",
+            ".local/bin",
+            ".local/lib",
+            lint,
+            ".nvm/v20",
+            "dotfiles/bin/own",
+            "app/.venv",
+        ];
+        assert_eq!(sandbox.toolchains, shown.map(inside));
+        assert_eq!(sandbox.hidden, [".cargo/bin/calc", copy, "app"].map(inside));
+        assert!(sandbox.environment["PATH"].starts_with("$CHECKOUT/bin:"));
+        assert_eq!(sandbox.environment["PYTHONPATH"], "$CHECKOUT/src");
+        assert!(!sandbox.environment.contains_key("https_proxy"));
+    }
+}

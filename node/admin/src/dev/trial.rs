@@ -1,0 +1,191 @@
+//! Tries a check in the sandbox of a runner on this machine: for `redlatch dev`, and for `redlatch propose check --try`.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use redlatch_client::git::Git;
+use redlatch_client::propose::Check;
+use redlatch_client::trial::{self, Request, Trial, TrialVerdict};
+use redlatch_client::{Client, Failure, escape};
+use redlatch_link::exit::ExitCode;
+use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::world;
+use redlatch_terminal::{Common, output};
+use redlatch_types::records::CheckV1;
+use toml::Table;
+
+use super::grow::{own_check, read_service};
+use super::survey::Survey;
+use crate::services::binary;
+
+/// How often `redlatch dev` looks whether a head that has failed its trial is replaced.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The configuration of the first runner of a development organism.
+const RUNNER_FILE: &str = "clients/runner/runner.toml";
+
+/// Tries a check on the default branch. The sandbox is that of the runner in the development organism `folder`, or else
+/// one with the programs of this terminal.
+///
+/// # Errors
+/// [`Failure`] if the repository cannot be read, or if the sandbox does not work.
+pub async fn try_check(
+    client: &Client,
+    check: &CheckV1,
+    folder: Option<&Path>,
+) -> Result<Trial, Failure> {
+    let work =
+        tempfile::tempdir().map_err(FileError::io("create", Path::new("a temporary folder")))?;
+    let (name, rules) = (
+        check.repository.as_str(),
+        client.for_call().await?.in_force().await?,
+    );
+    let added = rules
+        .repositories
+        .iter()
+        .find(|it| it.name == check.repository);
+    let known = client
+        .config()
+        .address_of(name)
+        .or(added.map(|it| it.url.as_str()));
+    let sandbox = match folder
+        .map(|it| it.join(RUNNER_FILE))
+        .filter(|it| it.exists())
+    {
+        Some(file) => read_service(&file)?.1,
+        None => {
+            let Check { command, setup, .. } = Check::of(check);
+            Table::try_from(Survey::of(".").sandbox(work.path(), &command, &setup, false))
+                .unwrap_or_default()
+        }
+    };
+    let request = Request {
+        check: Check::of(check),
+        repo: known.unwrap_or(".").to_owned(),
+        sandbox,
+        folder: work.path().to_owned(),
+    };
+    let (path, failed) = (
+        work.path().join("request"),
+        |what: &dyn std::fmt::Display| {
+            Failure::new(
+                ExitCode::Error,
+                format!("cannot try the check {}: {what}", check.name),
+            )
+        },
+    );
+    file::create_file(
+        &path,
+        &serde_json::to_vec(&request).map_err(|it| failed(&it))?,
+        Access::Private,
+    )?;
+    let mut runner = tokio::process::Command::new(binary("redlatch-runner")?);
+    runner
+        .arg(trial::COMMAND)
+        .arg(path)
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    let output = runner.output().await.map_err(|it| failed(&it))?;
+    serde_json::from_slice(&output.stdout)
+        .map_err(|_| failed(&String::from_utf8_lossy(&output.stderr).trim()))
+}
+
+/// Prints the result of a trial.
+pub fn report(trial: &Trial) {
+    let start = if trial.verdict.is_warning() {
+        "WARNING: "
+    } else {
+        ""
+    };
+    output::note(&format!("{start}{}", escape::lines(&trial.text)));
+}
+
+/// Says what the organism's check is, and what it may reach.
+pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
+    let (_, sandbox) = read_service(&folder.join(RUNNER_FILE))?;
+    let has = |key| sandbox.get(key).and_then(toml::Value::as_bool) == Some(true);
+    let reach = |has_network| {
+        if has_network {
+            "with the network"
+        } else {
+            "without the network"
+        }
+    };
+    if !check.setup.is_empty() {
+        output::note(&format!(
+            "setup, {}: {}",
+            reach(has("network") || has("setup_network")),
+            escape::line(&check.setup)
+        ));
+    }
+    output::note(&format!(
+        "check, {}: {}",
+        reach(has("network")),
+        escape::line(&check.command)
+    ));
+    let what = match check.test_paths.is_empty() {
+        true => "changes how the check runs",
+        false => "weakens the tests, or changes how they run",
+    };
+    output::note(&format!(
+        "persons decide a landing that {what}: redlatch constitution lists the paths"
+    ));
+    Ok(())
+}
+
+/// Tries the organism's check, and stores the result for `redlatch status`. A check that has passed its trial in the same
+/// sandbox is not tried again. Returns the verdict, if there is a new one.
+pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<TrialVerdict> {
+    let (client, _, check) = own_check(operator).await.ok()?;
+    let (check, stored) = (check?, folder.join(trial::FILE));
+    let changed_at = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
+    let is_current = changed_at(&stored) > changed_at(&folder.join(RUNNER_FILE));
+    if is_current
+        && Trial::stored(folder)
+            .is_some_and(|it| it.check == check.digest().to_string() && !it.verdict.is_warning())
+    {
+        return None;
+    }
+    output::note("trying the check on the default branch, and on a copy with broken source files");
+    let trial = try_check(&client, &check, Some(folder))
+        .await
+        .unwrap_or_else(|failure| Trial {
+            check: check.digest().to_string(),
+            verdict: TrialVerdict::HeadFails,
+            text: failure.text,
+        });
+    let written =
+        serde_json::to_vec(&trial).map(|it| file::replace_file(&stored, &it, Access::Public));
+    if let Ok(Err(error)) = written {
+        output::note(&format!(
+            "redlatch status cannot repeat the result: {error}"
+        ));
+    }
+    report(&trial);
+    Some(trial.verdict)
+}
+
+/// Tries the check again after each move of the default branch, until the head passes it.
+pub(super) async fn retry_failed(
+    folder: &Path,
+    operator: &Common,
+    mut verdict: Option<TrialVerdict>,
+) {
+    let head = || {
+        let client = operator.client("operator").ok()?;
+        let address = client
+            .config()
+            .address_of(super::grow::repository(&client))?;
+        // Only the gated copy is asked. A forge limits the requests.
+        Git::of_directory(Path::new(address))
+            .line(&["rev-parse", "HEAD"])
+            .ok()
+    };
+    while verdict == Some(TrialVerdict::HeadFails) {
+        let failed = head();
+        while head() == failed {
+            world::sleep(POLL_INTERVAL).await;
+        }
+        verdict = try_own_check(folder, operator).await;
+    }
+}

@@ -1,0 +1,64 @@
+//! What the folder of a development organism adds to a status and to a failure.
+
+use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::time::Duration;
+
+use redlatch_link::exit::ExitCode;
+use redlatch_types::records::OrganismKind;
+
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::in_force::InForce;
+use crate::trial::Trial;
+
+/// How long a node on this machine may take to accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
+
+impl Client {
+    fn development_folder(&self) -> Option<&Path> {
+        let folder = self.config().genesis.parent()?;
+        (self.genesis.kind == OrganismKind::Development && folder.join("DEVELOPMENT").exists())
+            .then_some(folder)
+    }
+
+    /// How to start a development organism in which no node runs.
+    pub(super) fn start_hint(&self) -> Option<String> {
+        let folder = self.development_folder()?.canonicalize().ok()?;
+        let is_down = |address: &str| {
+            let local = address
+                .parse()
+                .ok()
+                .filter(|it: &SocketAddr| it.ip().is_loopback());
+            local.is_some_and(|it| TcpStream::connect_timeout(&it, CONNECT_TIMEOUT).is_err())
+        };
+        let are_down = self.nodes.members().all(|it| is_down(&it.address));
+        are_down.then(|| {
+            format!(
+                "this development organism is not running: start it with redlatch dev {}",
+                folder.display()
+            )
+        })
+    }
+
+    /// Says in a failure how to start a development organism that is not running.
+    #[must_use]
+    pub fn with_start_hint(&self, failure: Failure) -> Failure {
+        match (failure.code == ExitCode::Unavailable)
+            .then(|| self.start_hint())
+            .flatten()
+        {
+            Some(hint) => failure.hint(hint),
+            None => failure,
+        }
+    }
+
+    /// The warning from the trial of a check that is still in force.
+    pub(super) fn trial_warning(&self, rules: &InForce) -> Option<String> {
+        let trial =
+            Trial::stored(self.development_folder()?).filter(|it| it.verdict.is_warning())?;
+        let mut checks = rules.constitution.checks.iter();
+        checks.find(|it| it.digest().to_string() == trial.check)?;
+        Some(format!("WARNING: {}", trial.text.lines().next()?))
+    }
+}

@@ -1,0 +1,35 @@
+//! `redlatch-runner try FILE`: the trial of a check, which `redlatch dev` and `redlatch propose check --try` start.
+
+use std::io::Write;
+use std::path::Path;
+
+use redlatch_client::trial::{self, Request};
+use redlatch_link::exit::{ExitCode, Failure};
+use redlatch_link::file;
+use redlatch_runner::config::SandboxConfig;
+use redlatch_runner::sandbox::{Bubblewrap, Isolation};
+
+use crate::shell::of_client;
+
+fn failed(error: impl ToString) -> Failure {
+    Failure::new(ExitCode::Error, error.to_string())
+}
+
+/// Runs the trial that a file asks for, and prints its result as JSON.
+pub(super) fn run(request: &Path) -> Result<(), Failure> {
+    let request: Request<SandboxConfig> =
+        serde_json::from_slice(&file::read_file(request)?).map_err(failed)?;
+    let check = request.check.record().map_err(failed)?;
+    let isolation = Isolation::find(&request.sandbox, &[&request.folder])?;
+    let sandbox = Bubblewrap::new(request.sandbox, isolation, &request.folder)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .map_err(failed)?;
+    let trial = runtime
+        .block_on(trial::run(&check, &request.repo, &sandbox))
+        .map_err(of_client)?;
+    std::io::stdout()
+        .write_all(&serde_json::to_vec(&trial).map_err(failed)?)
+        .map_err(failed)
+}

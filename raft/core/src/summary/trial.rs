@@ -1,0 +1,68 @@
+//! The trial of a proposed check. The proposer states its verdict as a digest among the evidence of the intent.
+
+use redlatch_types::Digest;
+use redlatch_types::records::{ActionPayload, CheckV1, SovereignActionIntentV1};
+
+/// What the trial of a check has shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TrialVerdict {
+    /// The head passes, and a copy with broken source files fails.
+    Sound,
+    /// The head passes, and has no source file to break.
+    NoSources,
+    /// The head fails.
+    HeadFails,
+    /// The copy with broken source files passes.
+    BrokenPasses,
+}
+
+impl TrialVerdict {
+    /// Whether the check cannot be relied on.
+    pub fn is_warning(self) -> bool {
+        matches!(self, TrialVerdict::HeadFails | TrialVerdict::BrokenPasses)
+    }
+
+    /// The evidence that states this verdict about a check.
+    pub fn evidence(self, check: &CheckV1) -> Digest {
+        Digest::of_parts(&[
+            b"redlatch/v1/check-trial\0",
+            &check.digest().0,
+            self.text().as_bytes(),
+        ])
+    }
+
+    fn text(self) -> &'static str {
+        match self {
+            TrialVerdict::Sound => {
+                "passes on the default branch, and fails if its source files are broken"
+            }
+            TrialVerdict::NoSources => {
+                "passes on the default branch, which has no source file to break"
+            }
+            TrialVerdict::HeadFails => "FAILS on the default branch",
+            TrialVerdict::BrokenPasses => {
+                "DOES NOT TEST THE COMMIT: it passes although the source files are broken"
+            }
+        }
+    }
+}
+
+/// One line for each verdict that an amendment states. Only a check with terms has one, because builds below feature level 10
+/// write no such line.
+pub(super) fn lines(intent: &SovereignActionIntentV1) -> Vec<String> {
+    use TrialVerdict::{BrokenPasses, HeadFails, NoSources, Sound};
+    let ActionPayload::ConstitutionAmend(amend) = &intent.payload else {
+        return Vec::new();
+    };
+    let checks = amend
+        .constitution
+        .checks
+        .iter()
+        .filter(|it| !it.terms.is_empty() && !intent.evidence.is_empty());
+    let all =
+        checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses].map(|it| (check, it)));
+    let stated = all.filter(|(check, it)| intent.evidence.contains(&it.evidence(check)));
+    stated
+        .map(|(check, it)| format!("check {} {}", check.name, it.text()))
+        .collect()
+}
