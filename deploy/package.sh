@@ -146,7 +146,7 @@ for process in "${processes[@]}"; do
     fi
     if [ "$process" = runner ]; then
         put 644 "usr/share/doc/$name/examples/providers" deploy/providers/*
-        needs="$needs, git, bubblewrap (>= 0.8), util-linux"
+        needs="$needs, git, bubblewrap (>= 0.8), util-linux"$'\nRecommends: git-lfs'
     fi
     if [ "$process" = brain ]; then
         needs="$needs, git"$'\nSuggests: poppler-utils'
