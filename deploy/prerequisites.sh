@@ -14,7 +14,7 @@ needs_tests=false needs_faults=false
 if [ "${1:-}" = --tests ]; then
     needs_tests=true
     packages="$packages chromium git-lfs curl jq openssl ca-certificates openssh-client openssh-server python3-pytest"
-    packages="$packages poppler-utils dnsmasq-base"
+    packages="$packages poppler-utils dnsmasq-base golang-go python3-venv"
     # Debian's npm conflicts with a Node.js from elsewhere, which brings its own.
     [ -x /usr/bin/npm ] || [ -x /usr/local/bin/npm ] || packages="$packages npm"
 fi

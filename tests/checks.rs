@@ -4,6 +4,7 @@ mod autonomy;
 mod blocks;
 mod door;
 mod heads;
+mod projects;
 mod releases;
 mod runs;
 

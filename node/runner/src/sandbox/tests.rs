@@ -1,5 +1,7 @@
 //! Runs commands in the real sandbox.
 
+mod setup;
+
 use super::*;
 
 /// A sandbox with small limits, and the folder with its data and a key.
@@ -253,4 +255,47 @@ fn a_gate_reads_the_files_of_its_release_and_cannot_change_them() {
     };
     let end = futures::executor::block_on(sandbox.run(task)).expect("the sandbox must work");
     assert_eq!(String::from_utf8_lossy(&end.log), "1.0 app\ntested\n");
+}
+
+#[test]
+fn a_command_has_its_group_and_var_tmp_and_no_hidden_path() {
+    let tools = tempfile::tempdir().expect("a folder");
+    let inside = |name: &str| tools.path().join(name);
+    fs::create_dir_all(inside("project/.venv")).expect("made");
+    for name in ["tool", "copy.py", "project/.env", "project/.venv/pytest"] {
+        fs::write(inside(name), format!("{name}\n")).expect("written");
+    }
+    let opened = std::process::Command::new("chmod")
+        .args(["-R", "a+rX"])
+        .arg(tools.path())
+        .status();
+    assert!(opened.expect("chmod").success());
+    let (sandbox, _data) = sandbox(|it| {
+        it.toolchains = vec![inside("project/.venv"), tools.path().to_owned()];
+        it.hidden = vec![inside("project"), inside("copy.py")];
+        it.environment
+            .insert("OWN".to_owned(), "$CHECKOUT/a".to_owned());
+    });
+    let command = format!(
+        "id -gn && touch /var/tmp/a && cat $OWN; cd {}; cat tool copy.py project/.env project/.venv/pytest 2>&-",
+        tools.path().display()
+    );
+    assert_eq!(
+        run_with(&sandbox, &command, 600, Cache::None).1,
+        "check\ncontent\ntool\nproject/.venv/pytest\n"
+    );
+}
+
+#[test]
+fn names_apparmor_and_its_steps_only_where_it_restricts_namespaces() {
+    assert!(
+        ["AppArmor", "apparmor_parser"]
+            .iter()
+            .all(|it| remedy_for("1\n").contains(it))
+    );
+    assert!(
+        ["0\n", ""]
+            .iter()
+            .all(|it| remedy_for(it).starts_with("install bubblewrap"))
+    );
 }

@@ -1,0 +1,96 @@
+#!/usr/bin/env bash
+# `redlatch dev --repo .` on one small project for each package manager, each with a real dependency where a registry has
+# one. The proposed check must pass its trial. For each language a good commit then lands, and a broken one is refused.
+# Needs `redlatch`, `python3`, `npm`, `cargo` and `go` in PATH, and the registries of the first three.
+set -euo pipefail
+work="$(mktemp -d)"
+trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
+trap 'echo "FAILED in line $LINENO: $BASH_COMMAND" >&2; tail -n 40 "$PWD".*log >&2' ERR
+set -E
+export GIT_{AUTHOR,COMMITTER}_NAME=agent GIT_{AUTHOR,COMMITTER}_EMAIL=agent@example.com GIT_CONFIG_NOSYSTEM=1
+unset CARGO_TARGET_DIR RUSTC_WRAPPER
+
+# begin NAME: enters a new repository.
+begin() {
+    git init --quiet -b main "$work/$1"
+    cd "$work/$1"
+    printf '%s\n' .venv node_modules target '*.egg-info' __pycache__ >.gitignore
+}
+
+commit() { git add -A && git commit --quiet -m change; }
+
+# try WORDS [SOURCE]: the proposed setup has these words. With SOURCE, commits land or fail by the number in that file.
+try() {
+    commit
+    redlatch dev "$PWD.organism" --ready-within 600 --repo . >"$PWD.dev.log" 2>&1 &
+    until grep -qs '^ready' "$PWD.dev.log" && grep -qE '^(WARNING: )?check test (passes|fails|does)|^WARNING: cannot' "$PWD.dev.log"; do
+        kill -0 $!
+        sleep 0.2
+    done
+    grep -q "^setup, with the network: .*$1" "$PWD.dev.log"
+    grep -q '^check test passes on main .* and fails if the source files are broken' "$PWD.dev.log"
+    if [ -n "${2:-}" ]; then
+        echo text >README && commit
+        redlatch --dir "$PWD.organism" land >"$PWD.log" 2>&1
+        sed -i s/42/43/ "$2" && commit
+        redlatch --dir "$PWD.organism" land >"$PWD.log" 2>&1 && false
+        grep -q 'check test has failed .*setup from the cache; its base passes' "$PWD.log"
+    fi
+    kill $! && wait $!
+    echo "$1: passed after $SECONDS s"
+}
+
+python_project() {
+    begin "$1"
+    mkdir -p src/answer tests
+    printf 'import six\nVALUE = 42\n' >src/answer/value.py
+    touch src/answer/__init__.py
+    printf 'from answer.value import VALUE\n\ndef test_value():\n    assert VALUE == 6 * 7\n' >tests/test_answer.py
+    printf '[project]\nname = "answer"\nversion = "1"\nrequires-python = ">=3.9"\ndependencies = ["six==1.16.0"]\n' >pyproject.toml
+}
+
+node_project() {
+    begin "$1"
+    echo '{"name": "answer", "version": "1.0.0", "scripts": {"test": "node test.js"}, "dependencies": {"is-number": "7.0.0"}}' >package.json
+    echo 'module.exports = require("is-number")(1) && 42' >index.js
+    echo 'require("assert").equal(require("."), 6 * 7); console.log("passed")' >test.js
+}
+
+python_project pip
+try 'pip install' src/answer/value.py
+
+python_project uv
+printf '[build-system]\nrequires = ["hatchling"]\nbuild-backend = "hatchling.build"\n' >>pyproject.toml
+python3 -m venv "$work/tools" && "$work/tools/bin/pip" install --quiet --disable-pip-version-check uv
+"$work/tools/bin/uv" lock --quiet --no-cache
+try 'uv sync'
+
+python_project poetry
+printf '[tool.poetry.group.test.dependencies]\npytest = "*"\n' >>pyproject.toml
+try 'poetry install'
+
+node_project npm
+npm install --silent
+try 'npm ci' index.js
+
+node_project pnpm
+npx --yes pnpm@9.15.9 install --silent
+npm pkg set packageManager=pnpm@9.15.9
+try 'pnpm install'
+
+node_project yarn
+npx --yes yarn@1.22.22 install --silent --registry "$(npm config get registry)"
+try 'yarn install'
+
+begin cargo
+mkdir src tests
+printf '[package]\nname = "answer"\nversion = "1.0.0"\nedition = "2021"\n[dependencies]\nitoa = "1"\n' >Cargo.toml
+echo 'pub fn value() -> String { itoa::Buffer::new().format(42).to_owned() }' >src/lib.rs
+echo '#[test] fn value() { assert_eq!(answer::value(), (6 * 7).to_string()) }' >tests/value.rs
+try 'cargo fetch' src/lib.rs
+
+begin go
+printf 'module example.com/answer\n\ngo 1.19\n' >go.mod
+printf 'package answer\n\nconst Value = 42\n' >answer.go
+printf 'package answer\n\nimport "testing"\n\nfunc TestValue(t *testing.T) {\n\tif Value != 6*7 {\n\t\tt.Fail()\n\t}\n}\n' >answer_test.go
+try 'go mod download' answer.go
