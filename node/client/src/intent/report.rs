@@ -300,6 +300,8 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         _ => None,
     });
     let progress = &facts.progress;
+    let earlier = facts.intent.declined_optional.iter();
+    let earlier = earlier.map(|it| format!("persons decide: {it}"));
     let reported = Decision {
         decided_by: facts.intent.required_authority_variant.to_string(),
         proven: false,
@@ -312,7 +314,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         approvers: Vec::new(),
         clauses: Vec::new(),
         refusal: refusal.map(|it| it.code().to_owned()),
-        notes: progress.notes.clone(),
+        notes: earlier.chain(progress.notes.clone()).collect(),
     };
     match decided {
         Some((proven, body)) => decision_of_leaf(body, proven, &progress.votes, reported),

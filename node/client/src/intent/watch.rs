@@ -141,6 +141,14 @@ impl<'a> Watch<'a> {
         self.record.required_authority_variant == AuthorityVariant::Human
     }
 
+    /// The earlier decline because of which persons decide.
+    pub(crate) fn earlier_decline(&self) -> Option<String> {
+        self.record
+            .declined_optional
+            .as_ref()
+            .map(ToString::to_string)
+    }
+
     /// The state time at which the intent expires.
     pub(crate) fn expires_at(&self) -> u64 {
         self.expires_at

@@ -10,21 +10,23 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Accepted;
-use redlatch_types::limits::INTENT_TTL_MS_MAX;
-use redlatch_types::records::{ActionPayload, AuthorityVariant, ProposalV1};
+use redlatch_types::limits::{INTENT_TTL_MS_MAX, SCOPE_LEVEL};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, ContentsV1, ProposalV1};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::checks::Checked;
 use super::evidence::Evidence;
-use super::{Plan, RETRY_PAUSE, Start, WAIT, resume_hint};
+use super::{Plan, RETRY_PAUSE, Start, WAIT, rebase, resume_hint};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
 use crate::failure::{Failure, refused, unexpected_answer};
+use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::intent;
 use crate::intent::cause::{BRANCH_MOVED, Cause, Prospect, RECEIPTS_MISSING};
 use crate::intent::watch::{self, CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
+use crate::push;
 
 /// How long the FreezeIntent command is valid, in state time.
 const COMMAND_TTL_MS: u64 = 10 * 60 * 1_000;
@@ -59,7 +61,10 @@ impl<'a> Proposer<'a> {
             )
             .failure()
             .hint("run redlatch land again")),
-            result => result,
+Err(failure) if failure.refusal == Some(Refusal::WrongVariant) => Err(failure.hint(
+    "who decides has changed, for example because a person has just declined a landing: run redlatch land again",
+)),
+result => result,
         }
     }
 
@@ -155,6 +160,11 @@ impl<'a> Proposer<'a> {
         watch: &mut Watch<'_>,
         until: Monotonic,
     ) -> Result<CommitWait, Failure> {
+        if let Some(reason) = watch.earlier_decline() {
+            self.client
+                .reporter()
+                .notice(format!("persons decide: {reason}"));
+        }
         if watch.is_for_persons() && self.plan.wait.is_none() {
             self.client
                 .report(Progress::WaitingForPersons(watch.expires_at()));
@@ -217,6 +227,28 @@ impl<'a> Proposer<'a> {
         Ok(())
     }
 
+    /// What the landing brings. A new branch without a base is compared with the default branch, as the gate does.
+    fn contents(&self) -> Result<ContentsV1, Failure> {
+        let Plan {
+            git,
+            remote,
+            format,
+            land,
+            commit,
+            ..
+        } = self.plan;
+        let mut base =
+            ObjectId::of_bytes(&land.base_commit(self.checked.base.as_ref()).0).map(|(id, _)| id);
+        if base.is_none() {
+            base = push::remote_head(git, remote, "HEAD", *format)?;
+        }
+        if let Some(base) = base.as_ref().filter(|_| land.old.0.is_empty()) {
+            // Without this commit the list is only longer.
+            let _ = rebase::fetch(git, remote, &base.to_string(), base, *format);
+        }
+        Ok(git.contents(commit, base.as_ref())?)
+    }
+
     async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {
         let (client, signer, plan) = (self.client, self.signer, self.plan);
         let payload = ActionPayload::Land(plan.land.clone());
@@ -231,6 +263,9 @@ impl<'a> Proposer<'a> {
         proposal.base_optional = self.checked.base.clone();
         proposal.waived_checks = plan.waived.clone();
         proposal.pull_request_optional = plan.pull_request.clone();
+        if self.in_force.feature_level >= SCOPE_LEVEL {
+            proposal.contents_optional = Some(Box::new(self.contents()?));
+        }
         let grant = self
             .in_force
             .grant(&signer.subject.subject_id, &proposal.payload, now);

@@ -136,6 +136,9 @@ fn of_files(
         .iter()
         .map(|it| html! { "The check " strong { (plain(it)) } " ran as this change defines it." });
     let mut concerns = Vec::from_iter(waived.chain(redefined));
+    if let Some(earlier) = &intent.declined_optional {
+        concerns.push(html! { "Declined before: " (plain(earlier)) "." });
+    }
     if failed > 0 {
         concerns.push(html! { "Checks have failed " (counted(failed, "time")) " on this commit." });
     }
