@@ -49,6 +49,7 @@ const SETTINGS: [(&str, &str); 11] = [
 ];
 /// Where a setup installs. A commit could bring its own programs in these folders.
 const INSTALLED: [&str; 2] = ["**/.venv", "**/node_modules"];
+const SHELLS: &str = "sh bash dash zsh";
 /// Words before a script.
 const INTERPRETERS: &str = "sh bash dash zsh . source python node run exec";
 /// Modules for which `python -m` would take a file of the commit, if it had one of that name.
@@ -114,6 +115,10 @@ fn named_files(command: &str) -> Vec<String> {
     for simple in command.split([';', '&', '|', '(', ')']) {
         let (mut previous, mut tool) = ("", None);
         for word in words(simple) {
+            if word.starts_with('-') && lists(SHELLS, program(previous)) {
+                continue;
+            }
+
             let name = word.rsplit('/').next().unwrap_or(word);
             let is_path = word.contains(['/', '.']) && !word.starts_with('-');
             let is_interpreted = lists(INTERPRETERS, program(previous)) && !is_test(name);
@@ -143,13 +148,17 @@ fn named_files(command: &str) -> Vec<String> {
         path => path.to_owned(),
     });
     patterns
-        .filter(|it| pattern_flaw(it).is_none() && !it.contains(['$', ':']))
+        .filter(|it| pattern_flaw(it).is_none() && !it.contains(['$', ':', '<', '>']))
         .collect()
 }
 
 fn words(command: &str) -> impl Iterator<Item = &str> {
-    let words = command.split(|it: char| it.is_whitespace() || ";&|()'\"`=".contains(it));
-    words.filter(|it| !it.is_empty())
+    let words = command.split(|it: char| it.is_whitespace() || ";&|()'\"`".contains(it));
+    // An option is apart from its value. A variable's value, as in `PYTHONPATH=./src`, is no script.
+    let words = words.filter(|it| it.starts_with('-') || !it.contains('='));
+    words
+        .flat_map(|it| it.split('='))
+        .filter(|it| !it.is_empty())
 }
 
 /// The name of a program, without its folder and its version: `pip` for `.venv/bin/pip3.12`.
@@ -177,6 +186,10 @@ mod tests {
     fn finds_the_scripts_of_a_command_and_not_its_operands() {
         assert_eq!(usual_paths("./ci/run && sh test.sh"), ["ci/run", "test.sh"]);
         assert_eq!(usual_paths("cd web && ../ci/run"), ["**/ci/run"]);
+        assert_eq!(
+            usual_paths("A=./src ci/a &>/dev/null; bash -e ci/b"),
+            ["ci/a", "ci/b"]
+        );
         assert_eq!(
             usual_paths("python3 ci/all.py; node ./a.test.js"),
             ["ci/all.py"]
