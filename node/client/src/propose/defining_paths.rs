@@ -215,7 +215,7 @@ mod tests {
                 "venv/bin/pytest -c ci/a.ini ./tests",
                 "",
                 "a/conftest.py a/pyproject.toml .pytest.ini ci/a.ini venv/lib/x",
-                "tests/test_a.py docs/pytest.md",
+                "tests/test_a.py help/pytest.md",
             ),
             (
                 "python3 -m unittest discover -s tests",
