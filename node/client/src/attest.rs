@@ -6,7 +6,7 @@
 //!                          signed receipt ◀── runner's key ◀────────────┘
 //! ```
 //!
-//! The new clone has no hooks, filters, submodules or refs. Its files are byte for byte those of the commit. The command
+//! The new clone has no hooks, filters, submodules or branches. Its files are byte for byte those of the commit. The command
 //! is not sandboxed: it runs with all rights of the caller. So runners need hosts of their own.
 
 pub(crate) mod checkout;
@@ -14,6 +14,7 @@ mod children;
 pub(crate) mod history;
 pub(crate) mod isolated;
 mod pipes;
+pub(crate) mod setup;
 mod shell;
 pub(crate) mod source;
 
@@ -45,6 +46,7 @@ use pipes::{FailedWriter, Script};
 
 pub use isolated::{Artifacts, Cache, Sandbox, Task, TaskEnd};
 pub use pipes::{check_passable, self_checking};
+pub use setup::{Setup, SetupEnd, Setups};
 
 /// Maximum size of the log. A command that writes more is stopped.
 const LOG_BYTES_MAX: u64 = 256 << 20;
@@ -313,6 +315,7 @@ pub(crate) async fn check(
 ) -> Result<Checked, Failure> {
     let repository = repository(arguments, signer)?;
     let (id, format) = source::commit(&arguments.commit, &arguments.repo, reporter)?;
+    source::complete_own_clone(&arguments.repo, &id, reporter)?;
     let children = Children::watch()?;
     let folder = tempfile::tempdir().map_err(|error| failed("make a folder", &error))?;
     let work = folder.path();
@@ -328,6 +331,8 @@ pub(crate) async fn check(
             return Ok(run);
         }
         checkout::check_out(&git, &id, format)?;
+        // The caller has chosen the repository, and may have no connection to the journal.
+        checkout::tags::add(&git, &arguments.repo, &id, |_| true)?;
         execute(arguments, &script, &children, work, git.folder(), &log).await
     };
     let run = run.await;

@@ -18,7 +18,8 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef, Text,
+    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef,
+    ProtectionV1, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
 
@@ -50,6 +51,8 @@ pub struct ProvenJob {
     request_id: EventId,
     /// Path or URL of the repository.
     address: String,
+    /// Says which tags the checkout gets.
+    protection: ProtectionV1,
     /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
     pub cached_commit: Option<Bytes>,
     /// What the runner knows about the job's base.
@@ -79,6 +82,7 @@ impl ProvenJob {
         let mut workspace = Workspace::fetch(sandbox, attest)?;
         let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
         workspace.terms = self.job.check.terms.clone();
+        workspace.protection = Some(self.protection.clone());
         workspace.setup_cache = protected_head.map(|it| (owner, it));
         Ok(workspace)
     }
@@ -225,7 +229,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no receipt proves the request, or if this runner does not know where its repository is.
     pub async fn proven_job(&self, key: Vec<u8>) -> Result<ProvenJob, Failure> {
-        let (event, _) = self.for_call().await?.proven(At::IndexKey(key)).await?;
+        let client = self.for_call().await?;
+        let (event, _) = client.proven(At::IndexKey(key)).await?;
         let Event::CheckRequested(job, origin) = event else {
             return Err(Failure::new(
                 ExitCode::Error,
@@ -245,6 +250,11 @@ impl Client {
         })?;
         Ok(ProvenJob {
             address: address.to_owned(),
+            protection: client
+                .in_force()
+                .await?
+                .constitution
+                .protection_of(&job.check.repository),
             job: *job,
             request_id: origin.event_id,
             cached_commit: None,

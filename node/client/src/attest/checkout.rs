@@ -3,6 +3,14 @@
 //! Attributes in a commit can make git change files on checkout: line endings, encodings, keywords, filters. These are
 //! turned off here. Afterwards every file is compared with the commit, because file systems can also change names and
 //! links.
+//!
+//! Builds and agents then get what `git clone` gives. Git's own conversions start no program, and the clone defines no
+//! filter. So an attribute never starts a program on this host.
+
+#[cfg(test)]
+mod clone_tests;
+pub(crate) mod lfs;
+pub(crate) mod tags;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -16,6 +24,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_link::file::{self, Access};
 
+use self::lfs::LfsFiles;
 use super::failed;
 use super::history::History;
 use crate::escape;
@@ -24,7 +33,17 @@ use crate::git::{self, Git, GitError, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
 
 /// Overrides every attribute that makes git change a file on checkout.
-pub(crate) const NO_CONVERSION: &str = "* -text -ident -filter !working-tree-encoding\n";
+const NO_CONVERSION: &str = "* -text -ident -filter !working-tree-encoding\n";
+/// Most bytes of Git LFS content that a worker or reviewer downloads for one commit.
+const AGENT_LFS_BYTES_MAX: u64 = 16 << 30;
+/// The options of every fetch. The source follows.
+const FETCH_OPTIONS: [&str; 5] = [
+    "-q",
+    "--no-tags",
+    "--no-recurse-submodules",
+    "--no-write-fetch-head",
+    "--end-of-options",
+];
 /// How many differing files are named in an error.
 const NAMED_MAX: usize = 5;
 /// Mode of a symbolic link in a git tree.
@@ -89,6 +108,74 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
     }
 }
 
+/// Checks out a fetched commit as a clone does: with the conversions of its attributes, and the content of Git LFS.
+///
+/// # Errors
+/// As from [`check_out`], and if `source` does not give the content.
+pub(crate) fn check_out_for_build(
+    git: &Git,
+    source: &str,
+    id: &ObjectId,
+    format: ObjectFormat,
+) -> Result<(), Failure> {
+    check_out(git, id, format)?;
+    let content = LfsFiles::of(git, &id.to_string())?.download(source)?;
+    convert(git, &id.to_string())?;
+    Ok(content.write_files()?)
+}
+
+/// Gives a checkout the files of a commit or tree, for a program that edits them with git and `git-lfs`. No file changes
+/// unless all content is available.
+///
+/// # Errors
+/// [`Failure`] with git's reason, or if `source` does not give the content of Git LFS.
+pub(crate) fn make_editable(git: &Git, source: &str, revision: &str) -> Result<(), Failure> {
+    let content = LfsFiles::of(git, revision)?
+        .within(0, AGENT_LFS_BYTES_MAX)?
+        .download(source)?;
+    content.keep()?;
+    convert(git, revision)?;
+    content.write_files()?;
+    // A new index ignores no file, and has forgotten the sizes of the pointers.
+    Ok(git.run(&["read-tree", revision]).map(drop)?)
+}
+
+/// Stores in a clone the Git LFS content that `commit` adds to `base`.
+///
+/// # Errors
+/// [`lfs::LfsError`] if `source` does not give the content.
+pub(crate) fn keep_added_lfs(
+    git: &Git,
+    source: &str,
+    base: &str,
+    commit: &str,
+) -> Result<(), lfs::LfsError> {
+    let added = LfsFiles::of(git, commit)?.not_in(base)?;
+    added
+        .within(0, AGENT_LFS_BYTES_MAX)?
+        .download(source)?
+        .keep()
+}
+
+/// Changes a checkout to a commit or tree, and applies its attributes to all files.
+///
+/// # Errors
+/// [`GitError`].
+pub(crate) fn convert(git: &Git, revision: &str) -> Result<(), GitError> {
+    if has_attributes(&git.run(&["ls-tree", "-r", "-z", "--full-tree", revision])?) {
+        // Git writes a file again only if the index has forgotten its times.
+        git.run(&["read-tree", "HEAD"])?;
+    }
+    git.run(&["read-tree", "--reset", "-u", revision]).map(drop)
+}
+
+/// Whether the output of `ls-tree -r -z` has a file with attributes.
+fn has_attributes(listed: &[u8]) -> bool {
+    listed
+        .split(|byte| *byte == 0)
+        .any(|it| it.ends_with(b".gitattributes"))
+}
+
 /// Removes the folder of a check. A command may have left read-only folders in it, as Go's module cache does.
 pub(super) fn remove(work: &Path, reporter: &Reporter) {
     let mut folders = vec![work.to_owned()];
@@ -105,8 +192,23 @@ pub(super) fn remove(work: &Path, reporter: &Reporter) {
     }
 }
 
-/// Fetches a commit, or what a refspec names. Runs in the caller's folder, because relative paths in the caller's git
-/// settings start there.
+/// Prepares calls from a git directory to `source`, and makes a path absolute. The calls run in the caller's folder, because
+/// relative paths in the caller's git settings start there.
+fn connected(directory: &Path, source: &str) -> (Git, String) {
+    let git = Git::in_folder(Path::new("."))
+        .with("GIT_DIR", directory)
+        .for_remote();
+    if let Ok(folder) = Path::new(source).canonicalize() {
+        return (git, folder.to_string_lossy().into_owned());
+    }
+    let settings = git::settings_around_caller().into_iter();
+    (
+        settings.fold(git, |git, (name, value)| git.with(name, value)),
+        source.to_owned(),
+    )
+}
+
+/// Fetches a commit, or what a refspec names.
 pub(crate) fn fetch(
     tree: &Path,
     source: &str,
@@ -114,25 +216,10 @@ pub(crate) fn fetch(
     reporter: &Reporter,
 ) -> Result<(), Failure> {
     let folder = Path::new(source).canonicalize().ok();
-    let source = folder
-        .as_ref()
-        .map_or(source.into(), |it| it.to_string_lossy());
-    let id_text = id.to_string();
-    let mut git = Git::in_folder(Path::new(".")).with("GIT_DIR", tree.join(".git"));
-    if folder.is_none() {
-        for (name, value) in git::settings_around_caller() {
-            git = git.with(name, value);
-        }
-    }
-    let fetched = git.for_remote().success(&checked_fetch(&[
-        "-q",
-        "--no-tags",
-        "--no-recurse-submodules",
-        "--no-write-fetch-head",
-        "--end-of-options",
-        &source,
-        &id_text,
-    ]));
+    let ((git, source), id_text) = (connected(&tree.join(".git"), source), id.to_string());
+    let fetched = git.success(&checked_fetch(
+        &[&FETCH_OPTIONS[..], &[&source, &id_text]].concat(),
+    ));
     let completing_command = || Git::in_folder(folder.as_deref()?).completing_command();
     match fetched {
         Ok(output) => {

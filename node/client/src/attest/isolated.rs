@@ -7,13 +7,17 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_gate::push::{EVIDENCE, LOGS};
+use redlatch_link::exit::ExitCode;
 use redlatch_link::world;
 use redlatch_types::records::{
-    BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, Text, candidate_digest,
+    BlockScopeV1, BlockV1, CheckTermsV1, GateReceiptV1, GateVerdict, ProtectionV1, Text,
+    candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 use tempfile::TempDir;
 
+use super::checkout::lfs::LfsFiles;
+use super::checkout::tags;
 use super::history::History;
 use super::setup::{Setup, SetupEnd, Setups};
 use super::{Attest, CommandEnd, Run, checkout, failed, findings, lacks, receipt, source};
@@ -106,6 +110,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) artifacts: Option<Artifacts>,
     /// What the command needs besides the files of the commit.
     pub(crate) terms: CheckTermsV1,
+    /// Says which tags the checkout gets. Without it no tag counts as protected.
+    pub(crate) protection: Option<ProtectionV1>,
     /// The owner of the setup's cache, and the protected head that may fill it. Without them each run has its own setup.
     pub(crate) setup_cache: Option<(Digest, Bytes)>,
     pub(crate) folder: TempDir,
@@ -151,6 +157,7 @@ impl<'a> Workspace<'a> {
             unfetched: unfetched.map(|it| it.text),
             artifacts: None,
             terms: CheckTermsV1::default(),
+            protection: None,
             setup_cache: None,
             folder,
         })
@@ -266,8 +273,13 @@ impl<'a> Workspace<'a> {
         }
     }
 
-    /// Checks out a commit in place of the previous one, if it contains `landed` and is not too large.
-    async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<(), Failure> {
+    /// Checks out a commit in place of the previous one, if it contains `landed` and is not too large. The gate of a
+    /// release gets the same files as its build. Returns a note if tags are left out.
+    async fn check_out(
+        &self,
+        id: &ObjectId,
+        landed: Option<&Bytes>,
+    ) -> Result<Option<String>, Failure> {
         let listed = self
             .list(&["ls-tree", "-r", "-z", "-l", &id.to_string()])
             .await?;
@@ -285,7 +297,20 @@ impl<'a> Workspace<'a> {
             )));
         }
         empty(self.git.folder()).map_err(|error| failed("empty the checkout", &error))?;
-        checkout::check_out(&self.git, id, self.commit.1)
+        checkout::check_out(&self.git, id, self.commit.1)?;
+        let (git, source, revision) = (&self.git, &self.attest.repo, id.to_string());
+        if self.artifacts.is_some() {
+            checkout::convert(git, &revision)?;
+        }
+        if self.artifacts.is_some() || self.terms.needs_lfs {
+            LfsFiles::of(git, &revision)?
+                .within(bytes, limit)?
+                .download(source)?
+                .write_files()?;
+        }
+        tags::add(git, source, id, |tag| {
+            self.protection.as_ref().is_some_and(|it| it.covers(tag))
+        })
     }
 
     async fn setup_of(&self, id: &ObjectId) -> Result<Option<Setup>, Failure> {
@@ -343,7 +368,7 @@ impl<'a> Workspace<'a> {
     /// Runs the command, unless `obstacle` says why it cannot run. Returns the unsigned receipt, and the log.
     ///
     /// # Errors
-    /// [`Failure`] if the sandbox does not work.
+    /// [`Failure`] if the sandbox does not work, or if the repository does not answer.
     pub(crate) async fn run(
         &self,
         landed: Option<&Bytes>,
@@ -356,7 +381,7 @@ impl<'a> Workspace<'a> {
     /// Runs the command on another commit of the clone.
     ///
     /// # Errors
-    /// [`Failure`] if the sandbox does not work.
+    /// [`Failure`] if the sandbox does not work, or if the repository does not answer.
     pub(crate) async fn run_other(
         &self,
         id: &ObjectId,
@@ -372,21 +397,27 @@ impl<'a> Workspace<'a> {
         obstacle: Option<Failure>,
         cache: Cache,
     ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
-        let attest = self.attest;
+        let (attest, has_obstacle) = (self.attest, obstacle.is_some());
         let prepared = async {
             obstacle.map_or(Ok(()), Err)?;
             super::pipes::self_checking(&attest.command, Path::new(""))?;
             let setup = self.prepare_setup(id).await?;
-            self.check_out(id, landed).await.map(|()| setup)
+            self.check_out(id, landed).await.map(|note| (setup, note))
         };
-        let (setup_end, run) = match prepared.await {
-            Ok(setup) => self.run_task(setup, cache).await?,
-            Err(failure) => (None, Run::prevented(failure.text)),
+        let ((setup_end, run), note) = match prepared.await {
+            Ok((setup, note)) => (self.run_task(setup, cache).await?, note),
+            // An outage says nothing about the commit.
+            Err(failure) if failure.code == ExitCode::Unavailable && !has_obstacle => {
+                return Err(failure);
+            }
+            Err(failure) => ((None, Run::prevented(failure.text)), None),
         };
         let mut found = findings(&run, None);
         if let Some(end) = setup_end {
             end.add_to(&mut found.findings);
         }
+        let note = note.filter(|_| found.verdict != GateVerdict::Passed);
+        found.findings.extend(note.as_deref().map(Text::lossy));
         let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
         let command = Text::lossy(&attest.command);
         Ok((

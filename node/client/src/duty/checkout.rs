@@ -4,12 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_gate::push::LOGS;
-use redlatch_link::file::{self, Access, FileError};
+use redlatch_link::file::FileError;
 use redlatch_types::{Bytes, Digest, Name};
 use tempfile::TempDir;
 
 use super::{Assignment, bytes, through_outage};
-use crate::attest::checkout;
+use crate::attest::checkout::lfs::{LfsError, LfsFiles};
+use crate::attest::checkout::{self, tags};
 use crate::attest::history::History;
 use crate::clone::Remote;
 use crate::failure::{Failure, usage};
@@ -74,16 +75,24 @@ impl<'a> Checkout<'a> {
         })
     }
 
+    /// Adds what a clone gives: the files with their attributes, the content of Git LFS, and tags.
     pub(super) fn with_files(self) -> Result<Checkout<'a>, Failure> {
-        checkout::check_out(&self.git, &self.base, self.format)?;
-        // With conversions, a file that no program has touched could count as changed.
-        let attributes = self.tree().join(".git/info/attributes");
-        file::replace_file(
-            &attributes,
-            checkout::NO_CONVERSION.as_bytes(),
-            Access::Public,
-        )?;
+        let (git, Remote { name, address }) = (&self.git, &self.remote);
+        let protection = self.assignment.rules.constitution.protection_of(name);
+        tags::add(git, address, &self.base, |it| protection.covers(it))?;
+        checkout::check_out(git, &self.base, self.format)?;
+        checkout::make_editable(git, address, &self.base.to_string())?;
         Ok(self)
+    }
+
+    /// Stores the Git LFS content that the fetched commit adds to `old`. A landing uploads it from the clone.
+    pub(super) fn keep_lfs_since(&self, old: &Bytes) -> Result<(), LfsError> {
+        checkout::keep_added_lfs(
+            &self.git,
+            &self.remote.address,
+            &hex::encode(&old.0),
+            &self.base.to_string(),
+        )
     }
 
     /// The folder with the files.
@@ -96,7 +105,7 @@ impl<'a> Checkout<'a> {
         bytes(&self.base)
     }
 
-    /// Fetches another commit.
+    /// Fetches another commit, with the Git LFS content that it adds.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not give it.
@@ -104,7 +113,12 @@ impl<'a> Checkout<'a> {
         let (id, format) = object_id(commit)?;
         checkout::fetch(self.tree(), &self.remote.address, &id, &Reporter::default())?;
         self.git.commit(&id, format)?;
-        Ok(())
+        Ok(checkout::keep_added_lfs(
+            &self.git,
+            &self.remote.address,
+            &self.base.to_string(),
+            &id.to_string(),
+        )?)
     }
 
     /// Applies the change of an earlier attempt to the files, completely or not at all.
@@ -119,9 +133,17 @@ impl<'a> Checkout<'a> {
             "--binary",
             &hex::encode(&commit.0),
         ])?;
+        let tree = self.patched(&patch);
+        self.git.run(&["read-tree", &self.base.to_string()])?;
+        checkout::make_editable(&self.git, &self.remote.address, &tree?)
+    }
+
+    /// The tree of the base with a patch. Changes the index, and no file.
+    fn patched(&self, patch: &[u8]) -> Result<String, GitError> {
+        self.git.run(&["read-tree", &self.base.to_string()])?;
         self.git
-            .run_with_input(&["apply", "--index", "--whitespace=nowarn"], &patch)?;
-        Ok(())
+            .run_with_input(&["apply", "--cached", "--whitespace=nowarn"], patch)?;
+        self.git.line(&["write-tree"])
     }
 
     /// Makes one commit of a patch against the base.
@@ -130,13 +152,11 @@ impl<'a> Checkout<'a> {
     /// [`Failure`] if git refuses the patch.
     pub fn commit(&self, patch: &[u8], message: &str) -> Result<Bytes, Failure> {
         let (git, base, author) = (&self.git, self.base.to_string(), self.assignment.subject());
-        git.run(&["read-tree", &base])?;
-        git.run_with_input(&["apply", "--cached", "--whitespace=nowarn"], patch)?;
         let (name, address) = (
             format!("user.name={author}"),
             format!("user.email={author}@redlatch.invalid"),
         );
-        let tree = git.line(&["write-tree"])?;
+        let tree = self.patched(patch)?;
         let id = git.line(&[
             "-c",
             &name,
@@ -174,6 +194,17 @@ impl<'a> Checkout<'a> {
             return Err(usage("the base is not the only parent of the commit"));
         }
         compare(&self.git, &base, &commit).await
+    }
+
+    /// Uploads the content of the Git LFS files that a commit adds. `contents` are those that the program has written.
+    ///
+    /// # Errors
+    /// [`Failure`] if neither `contents` nor the repository has the content of a new pointer, or after a long outage.
+    pub async fn push_lfs(&self, commit: &Bytes, contents: &[Vec<u8>]) -> Result<(), Failure> {
+        let added =
+            &LfsFiles::of(&self.git, &hex::encode(&commit.0))?.not_in(&self.base.to_string())?;
+        through_outage(move || async move { Ok(added.upload(&self.remote.address, contents)?) })
+            .await
     }
 
     /// Pushes a commit to the gate as a candidate.

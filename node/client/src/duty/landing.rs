@@ -7,6 +7,7 @@ use redlatch_types::Refusal;
 use redlatch_types::records::{DebriefV1, LongText, RunActV1, RunEnd};
 
 use super::{Assignment, Checkout};
+use crate::attest::checkout::lfs::LfsError;
 use crate::failure::{Failure, refused};
 use crate::intent::watch::AFTER_DECLINE;
 use crate::land::Land;
@@ -31,6 +32,10 @@ impl Assignment {
             .landing()
             .ok_or_else(|| refused(Refusal::WrongState))?;
         let clone = Checkout::fetch(self, folder, &land.resource.repository, &land.new)?;
+        // If content is missing, the landing refuses with that cause, which ends the run.
+        if let Err(outage @ LfsError::Outage(_)) = clone.keep_lfs_since(&land.old) {
+            return Err(outage.into());
+        }
         // A relative path would start at the clone.
         let address = &clone.remote.address;
         let address = Path::new(address)

@@ -8,16 +8,12 @@ use std::collections::BTreeSet;
 use redlatch_link::exit::ExitCode;
 
 use super::Plan;
+use crate::attest::checkout::lfs::{Pointer, next_blob};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::GitError;
 use crate::progress::Progress;
 
-/// The first lines with which a pointer can begin.
-const VERSIONS: [&str; 2] = [
-    "version https://git-lfs.github.com/spec/v1",
-    "version https://hawser.github.com/spec/v1",
-];
 /// Leaves out the blobs that are too large to be a pointer.
 const SMALL_BLOBS: &str = "--filter=blob:limit=1024";
 /// Most object ids on one command line.
@@ -145,24 +141,10 @@ fn pointers<'a>(
 /// The ids in the pointers among these blobs. Each blob is a line with its size, its content, and a line feed.
 fn ids_in(mut blobs: &[u8]) -> Option<BTreeSet<String>> {
     let mut ids = BTreeSet::new();
-    while let Some(end) = blobs.iter().position(|byte| *byte == b'\n') {
-        let size: usize = str::from_utf8(blobs.get(..end)?).ok()?.parse().ok()?;
-        let (content, rest) = blobs.get(end + 1..)?.split_at_checked(size)?;
-        ids.extend(id_in(content));
-        blobs = rest.get(1..)?;
+    while !blobs.is_empty() {
+        ids.extend(Pointer::parse(next_blob(&mut blobs)?).map(|it| it.id.to_string()));
     }
     Some(ids)
-}
-
-/// The id of the content, if the blob is a pointer. An empty file has no content to upload.
-fn id_in(blob: &[u8]) -> Option<String> {
-    let lines: Vec<&str> = str::from_utf8(blob).ok()?.lines().collect();
-    let field = |name: &str| lines.iter().find_map(|it| it.strip_prefix(name));
-    let (id, size) = (field("oid sha256:")?, field("size ")?);
-    let is_pointer = VERSIONS.contains(lines.first()?)
-        && hex::decode(id).is_ok_and(|it| it.len() == 32)
-        && size.parse::<u64>().is_ok_and(|it| it > 0);
-    is_pointer.then(|| id.to_owned())
 }
 
 #[cfg(test)]
@@ -171,7 +153,9 @@ mod tests {
 
     #[test]
     fn finds_only_real_pointers() {
-        let pointer = |id: &str| format!("{}\noid sha256:{id}\nsize 5\n", VERSIONS[0]);
+        let pointer = |id: &str| {
+            format!("version https://git-lfs.github.com/spec/v1\noid sha256:{id}\nsize 5\n")
+        };
         let id = "ab".repeat(32);
         let quoted = format!("A pointer looks like this:\n{}", pointer(&"cd".repeat(32)));
         let blobs = [quoted, String::new(), pointer("--all"), pointer(&id)];

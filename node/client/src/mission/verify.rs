@@ -308,6 +308,12 @@ impl Verification<'_> {
         workspace.terms = client
             .repository_terms(place, &self.signer.subject.subject_id)
             .await?;
+        let rules = client.for_call().await?.in_force().await?.constitution;
+        workspace.protection = Some(rules.protection_of(place));
+        workspace.terms.needs_lfs = rules
+            .checks
+            .iter()
+            .any(|it| it.repository == *place && it.terms.needs_lfs);
         let (mut receipt, log) = workspace.run(self.landed(), None, Cache::None).await?;
         workspace.push(&log, None, (&self.signer, client.rosters().scope()))?;
         let found = &mut receipt.verdict_and_findings;

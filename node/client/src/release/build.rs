@@ -16,7 +16,9 @@ use redlatch_types::records::{BadRelease, GitRef, ManifestV1, ReleaseFileV1, Tex
 use serde_json::{Value, json};
 
 use super::brief::Brief;
-use crate::attest::{checkout, self_checking};
+use crate::attest::checkout::lfs::{POINTER_BYTES_LIMIT, Pointer};
+use crate::attest::checkout::{self, tags};
+use crate::attest::self_checking;
 use crate::call::transfer::Store;
 use crate::client::Client;
 use crate::clone::{self, Remote};
@@ -63,7 +65,11 @@ pub(super) async fn candidate(
     let root = match &brief.build {
         Some(command) => {
             reporter.notice(format!("building commit {}", commit.0));
-            checkout::check_out(&fresh, &commit.0, commit.1)?;
+            let protection = rules.constitution.protection_of(&remote.name);
+            if let Some(note) = tags::add(&fresh, &url, &commit.0, |it| protection.covers(it))? {
+                reporter.notice(note);
+            }
+            checkout::check_out_for_build(&fresh, &url, &commit.0, commit.1)?;
             run(command, fresh.folder(), work.path(), &version, reporter).await?;
             fresh.folder()
         }
@@ -78,13 +84,7 @@ pub(super) async fn candidate(
         brief.build.as_deref(),
         &builder,
     );
-    let path = work.path().join(PROVENANCE_FILE);
-    file::create_file(
-        &path,
-        format!("{statement:#}\n").as_bytes(),
-        Access::Private,
-    )?;
-    let provenance = described(path)?;
+    let provenance = stored(&statement, work.path().join(PROVENANCE_FILE))?;
 
     let manifest = ManifestV1 {
         definition_digest: store.promoter(&terms.name).await?,
@@ -241,6 +241,15 @@ fn matching(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure>
     Ok(files)
 }
 
+fn stored(statement: &Value, path: PathBuf) -> Result<Found, Failure> {
+    file::create_file(
+        &path,
+        format!("{statement:#}\n").as_bytes(),
+        Access::Private,
+    )?;
+    described(path)
+}
+
 fn described(path: PathBuf) -> Result<Found, Failure> {
     let name = word(
         "the file",
@@ -250,6 +259,14 @@ fn described(path: PathBuf) -> Result<Found, Failure> {
     let bytes = path.metadata().map_err(FileError::io("read", &path))?.len();
     if bytes == 0 {
         return Err(usage(&format!("the file {name} is empty")));
+    }
+    if bytes < POINTER_BYTES_LIMIT && Pointer::parse(&file::read_at_most(&path, bytes)?).is_some() {
+        return Err(usage(&format!(
+            "the file {name} is a pointer of Git LFS, and not its content"
+        ))
+        .hint(
+            "give it the attribute filter=lfs in the commit; without `build`, run git lfs pull",
+        ));
     }
     let digest = file::digest_file(&path)?;
     Ok((

@@ -100,7 +100,16 @@ fn lists_each_file_once_and_names_an_unusable_one() {
         Vec::from_iter(artifacts.iter().map(|it| it.0.digest)),
         [Digest::of(b"app")]
     );
+    let pointer = format!(
+        "version https://git-lfs.github.com/spec/v1\noid sha256:{}\nsize 5\n",
+        Digest::ZERO
+    );
     for (changed, brief, reason) in [
+        (
+            ("dist/model", pointer.as_str()),
+            BRIEF,
+            "model is a pointer of Git LFS",
+        ),
         (("PLAN", ""), BRIEF, "PLAN is empty"),
         (("dist/sbom.json", "{}"), BRIEF, "no CycloneDX or SPDX"),
         (("dist/-rf", "x"), BRIEF, "\"-rf\""),

@@ -13,7 +13,7 @@ use redlatch_link::world::{self, Monotonic};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    EvidenceActV1, GateVerdict, ManifestV1, MissionChange, ReleaseFileV1,
+    EvidenceActV1, GateVerdict, ManifestV1, MissionChange, ProtectionV1, ReleaseFileV1,
 };
 use redlatch_types::{MissionNumber, Name, Refusal};
 
@@ -39,6 +39,7 @@ pub struct ProvenRelease {
     mission: MissionNumber,
     /// Path or URL of the repository.
     address: String,
+    protection: ProtectionV1,
     client: Client,
     signer: Signer,
 }
@@ -71,6 +72,9 @@ impl Client {
                 Ok(ProvenRelease {
                     address: client
                         .address_for_service(&rules, &manifest.terms.branch.repository)?,
+                    protection: rules
+                        .constitution
+                        .protection_of(&manifest.terms.branch.repository),
                     manifest,
                     mission,
                     client,
@@ -130,6 +134,11 @@ impl ProvenRelease {
             terms.time_limit_seconds,
         );
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
+        workspace.protection = Some(self.protection.clone());
+        workspace.terms = self
+            .client
+            .repository_terms(&branch.repository, &self.signer.subject.subject_id)
+            .await?;
         let artifacts = match self.client.for_call().await?.protected_head(branch).await {
             Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => {
                 self.fetch_files(workspace.folder.path()).await?
@@ -180,7 +189,7 @@ impl ProvenRelease {
         let task = format!("Release {} {}", manifest.terms.name, manifest.version);
         let mut material = Material::fetch(
             parent,
-            &self.address,
+            (&self.address, &self.protection),
             &manifest.commit,
             &manifest.commit,
             task,

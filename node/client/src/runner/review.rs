@@ -8,13 +8,14 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::FileError;
 use redlatch_link::world;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::records::{AuthorityVariant, SovereignActionIntentV1};
+use redlatch_types::records::{AuthorityVariant, ProtectionV1, SovereignActionIntentV1};
 use redlatch_types::{Bytes, Digest, IntentDigest, SubjectId};
 use tempfile::TempDir;
 
 use crate::approve::fetch_intent;
+use crate::attest::Artifacts;
+use crate::attest::checkout::{self, tags};
 use crate::attest::history::History;
-use crate::attest::{Artifacts, checkout};
 use crate::client::Client;
 use crate::duty::{Packet, Remark, compare, object_id, unproven};
 use crate::failure::Failure;
@@ -47,7 +48,7 @@ impl Material {
     /// Clones a commit below `parent`, and checks out `base`. An empty base has no files.
     pub(super) fn fetch(
         parent: &Path,
-        address: &str,
+        (address, protection): (&str, &ProtectionV1),
         base: &Bytes,
         commit: &Bytes,
         task: String,
@@ -66,7 +67,9 @@ impl Material {
         if !base.0.is_empty() {
             let (base, _) = object_id(base)?;
             checkout::fetch(git.folder(), address, &base, &reporter)?;
+            tags::add(&git, address, &base, |it| protection.covers(it))?;
             checkout::check_out(&git, &base, format)?;
+            checkout::make_editable(&git, address, &base.to_string())?;
         }
         let packet = Packet {
             goal: String::new(),
@@ -180,7 +183,8 @@ impl ProvenLanding {
             land.resource.reference, land.resource.repository
         );
         let base = land.base_commit(intent.base_optional.as_ref());
-        let mut material = Material::fetch(parent, &address, base, &land.new, task)?;
+        let protection = constitution.protection_of(&land.resource.repository);
+        let mut material = Material::fetch(parent, (&address, &protection), base, &land.new, task)?;
         material
             .add_change(intent.caller_subject_id.as_str())
             .await?;

@@ -203,15 +203,8 @@ impl Execution<'_> {
         output: Result<Output, Fault>,
         debrief: &mut DebriefV1,
     ) -> Result<Option<Bytes>, Fault> {
-        let (
-            Output {
-                reply,
-                patch,
-                masker,
-            },
-            checkout,
-        ) = (output?, &self.checkout);
-        if let Some(delegation) = WorkReply::read(&reply)?.fill(debrief)? {
+        let (output, checkout) = (output?, &self.checkout);
+        if let Some(delegation) = WorkReply::read(&output.reply)?.fill(debrief)? {
             let log = debrief
                 .log_optional
                 .map(|it| format!("redlatch check log {it}"));
@@ -225,13 +218,14 @@ impl Execution<'_> {
             self.assignment.act(&Act::Delegate(delegation)).await?;
             return Ok(None);
         }
-        if patch.is_empty() {
+        if output.patch.is_empty() {
             let reason = format!("the program has changed nothing. {}", debrief.outcome);
             return Err(Fault(RunEnd::NoProgress, reason.trim_end().to_owned()));
         }
-        let commit = checkout.commit(&patch, &self.message(debrief))?;
+        let commit = checkout.commit(&output.patch, &self.message(debrief))?;
         let change = checkout.change(&commit).await?;
-        if masker.masked(change.diff.as_bytes()) != change.diff.as_bytes() {
+        let has_key = |it: &[u8]| output.masker.masked(it) != it;
+        if has_key(change.diff.as_bytes()) || output.lfs_contents.iter().any(|it| has_key(it)) {
             return Err(failure("the change contains a key of the provider").into());
         }
         if let Some(path) = self
@@ -258,6 +252,7 @@ impl Execution<'_> {
                 "the program has changed nothing since the last findings".to_owned(),
             ));
         }
+        checkout.push_lfs(&commit, &output.lfs_contents).await?;
         checkout.push_commit(&commit).await?;
         Ok(Some(commit))
     }

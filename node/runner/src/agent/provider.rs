@@ -1,5 +1,7 @@
 //! Starts the configured program or asks the configured model, and knows whether this host is ready for that.
 
+mod script;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::path::Path;
@@ -21,7 +23,7 @@ use redlatch_types::{Digest, Name};
 
 use super::failure;
 use super::prompt::{Prompt, Role};
-use super::reply::{self, REPLY_BYTES_MAX};
+use super::reply;
 use crate::config::{ProviderConfig, RunnerConfig};
 use crate::model::Model;
 use crate::sandbox::{Bubblewrap, LiveLog, Program};
@@ -42,19 +44,10 @@ const BRAIN_SECONDS_MAX: u64 = 120;
 const ASKS_MAX: usize = 5;
 /// How many calls are remembered for that limit.
 const ASKS_KEPT: usize = 4_096;
-/// Most bytes of a program's answer and patch.
+/// Most bytes of a program's answer, patch and new content of Git LFS.
 const OUTPUT_BYTES_MAX: u64 = 64 << 20;
 /// How much of the end of a log says why a program has failed.
 const REASON_BYTES: usize = 600;
-/// Runs in the sandbox. Its output is the program's answer, a zero byte, and a worker's patch.
-const SCRIPT: &str = r#"own=$PWD/.git/redlatch
-export REDLATCH_PROMPT="$own/prompt.md" REDLATCH_PACKET="$own/packet.json" REDLATCH_RESULT="$HOME/result.json"
-/bin/sh -c "$REDLATCH_COMMAND" <"$REDLATCH_PROMPT" || exit
-exec >"$REDLATCH_OUTPUT"
-[ ! -f "$REDLATCH_RESULT" ] || head -c 65537 "$REDLATCH_RESULT" | tr '\000' '?'
-printf '\000'
-[ "$REDLATCH_ROLE" != worker ] || { git add -A && git diff-index --cached --binary "$REDLATCH_BASE" --; }"#;
-const _: () = assert!(REPLY_BYTES_MAX + 1 == 65537);
 
 /// Why a run has failed.
 pub(super) struct Fault(pub(super) RunEnd, pub(super) String);
@@ -69,6 +62,8 @@ impl From<Failure> for Fault {
 pub(super) struct Output {
     pub(super) reply: Vec<u8>,
     pub(super) patch: Vec<u8>,
+    /// The new content of Git LFS files. The patch has their pointers.
+    pub(super) lfs_contents: Vec<Vec<u8>>,
     /// Finds the keys that the program had.
     pub(super) masker: Masker,
 }
@@ -397,7 +392,7 @@ impl Provider {
         file::create_file(&own.join("packet.json"), &packet, Access::Private)?;
         file::create_file(&output, b"", Access::Private)?;
 
-        let mut program = self.program(tree, SCRIPT, Duration::from_secs(seconds))?;
+        let mut program = self.program(tree, script::SCRIPT, Duration::from_secs(seconds))?;
         let variables = [
             (EXECUTION_VARIABLE, id.to_string()),
             ("REDLATCH_COMMAND", self.setup.config.command.clone()),
@@ -483,18 +478,16 @@ impl Provider {
 fn read_output(path: &Path, masker: Masker) -> Result<Output, Failure> {
     if fs::metadata(path).is_ok_and(|it| it.len() > OUTPUT_BYTES_MAX) {
         return Err(failure(format!(
-            "the change has more than {OUTPUT_BYTES_MAX} bytes"
+            "the change has more than {OUTPUT_BYTES_MAX} bytes, with its content of Git LFS"
         )));
     }
     let bytes = file::read_at_most(path, OUTPUT_BYTES_MAX)?;
-    let mut parts = bytes.splitn(2, |it| *it == 0);
-    let (reply, patch) = (
-        parts.next().unwrap_or_default(),
-        parts.next().unwrap_or_default(),
-    );
+    let parts = script::split(&bytes)
+        .ok_or_else(|| failure("the content of a Git LFS file is incomplete"))?;
     Ok(Output {
-        reply: masker.masked(reply),
-        patch: patch.to_vec(),
+        reply: masker.masked(parts.reply),
+        patch: parts.patch.to_vec(),
+        lfs_contents: parts.lfs_contents,
         masker,
     })
 }

@@ -1,0 +1,67 @@
+//! Gives a clone the tags in the history of its commit, so that `git describe` works.
+//!
+//! A tag elsewhere would bring another candidate into the clone. A free tag is left out too: the author of a candidate
+//! could push one, and so choose the version of a build, or the "last release" that a test compares with.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::records::TAGS;
+
+use crate::failure::Failure;
+use crate::git::{Git, ObjectId};
+
+/// Adds the protected tags of `source` that the commit reaches. Returns a note for the user if it leaves out free ones.
+///
+/// # Errors
+/// [`Failure`] if the repository does not give its tags.
+pub(crate) fn add(
+    clone: &Git,
+    source: &str,
+    commit: &ObjectId,
+    is_protected: impl Fn(&str) -> bool,
+) -> Result<Option<String>, Failure> {
+    let (remote, source) = super::connected(&clone.folder().join(".git"), source);
+    let listed = remote.run(&["ls-remote", "--tags", "--end-of-options", &source])?;
+    let listed = String::from_utf8_lossy(&listed);
+    let listed: BTreeMap<&str, &str> = listed
+        .lines()
+        .filter_map(|line| line.split_once('\t'))
+        .map(|(id, name)| (name, id))
+        .collect();
+    if listed.is_empty() {
+        return Ok(None);
+    }
+    let history = clone.line(&["rev-list", &commit.to_string(), "--"])?;
+    let history: BTreeSet<&str> = history.lines().collect();
+    let (mut created, mut annotated, mut free) = (Vec::new(), Vec::new(), 0_usize);
+    for (name, id) in listed
+        .iter()
+        .filter(|(name, _)| name.starts_with(TAGS) && !name.ends_with("^{}"))
+    {
+        let target = listed.get(format!("{name}^{{}}").as_str()).unwrap_or(id);
+        if !history.contains(target) {
+            continue;
+        }
+        if !is_protected(name) {
+            free += 1;
+            continue;
+        }
+        created.push(format!("update {name} {target}\n"));
+        annotated.extend((target != id).then(|| format!("+{id}:{name}\n")));
+    }
+    // With these refs, the fetch brings only the tag objects.
+    clone.run_with_input(&["update-ref", "--stdin"], created.concat().as_bytes())?;
+    if !annotated.is_empty() {
+        // A protected tag never moves, so a flaw in an old one must not fail every later check.
+        let mut fetch = vec!["-c", "fetch.fsckObjects=false", "fetch", "--stdin"];
+        fetch.extend(super::FETCH_OPTIONS);
+        fetch.push(&source);
+        remote.run_with_input(&fetch, annotated.concat().as_bytes())?;
+    }
+    Ok((free > 0).then(|| {
+        format!(
+            "the checkout lacks {free} of the tags, because anyone can push them; \
+             to include them, add their prefix, such as refs/tags/v, to redlatch propose protect"
+        )
+    }))
+}

@@ -1,0 +1,145 @@
+//! The script around a program in the sandbox, and the format of its output.
+//!
+//! Git applies the project's attributes to a worker's files here, so filters run only in the sandbox. A commit can have
+//! files that its own attributes would change. So the script normalises all files before and after the program, and
+//! takes only the difference.
+
+use crate::agent::reply::REPLY_BYTES_MAX;
+
+/// Its output is the program's answer and a zero byte. For a worker, new content of Git LFS and the patch follow. Each
+/// content begins with a line that has its size.
+pub(super) const SCRIPT: &str = r#"own=$PWD/.git/redlatch
+export REDLATCH_PROMPT="$own/prompt.md" REDLATCH_PACKET="$own/packet.json" REDLATCH_RESULT="$HOME/result.json"
+printf '[filter "lfs"]\nprocess = git-lfs filter-process\nrequired\n[lfs]\nskipDownloadErrors\n[core]\nsafecrlf = false\n' >>.git/config || exit
+normalised() { index=$(git write-tree) && git read-tree "$index" && git add -u && git write-tree; }
+if [ "$REDLATCH_ROLE" = worker ]; then
+    start=$(git write-tree) && before=$(normalised) && git read-tree "$start" && known=$(find .git -path '.git/lfs/objects/*') || exit
+    git update-index -q --refresh >/dev/null
+fi
+/bin/sh -c "$REDLATCH_COMMAND" <"$REDLATCH_PROMPT" || exit
+exec >"$REDLATCH_OUTPUT"
+[ ! -f "$REDLATCH_RESULT" ] || head -c 65537 "$REDLATCH_RESULT" | tr '\000' '?'
+printf '\000'
+[ "$REDLATCH_ROLE" = worker ] || exit 0
+git add -A && after=$(normalised) && changes=$(git diff-tree -r --ignore-submodules=none "$before" "$after") && git read-tree "$start" || exit
+printf '%s\n' "$changes" | LC_ALL=C sed -nE 's/^:[0-7]+ ([0-7]+) [0-9a-f]+ ([0-9a-f]+) [A-Z]/\1 \2/p' | git update-index --index-info || exit
+for id in $(git diff-index --cached -p --text "$REDLATCH_BASE" -- | sed -nE 's/^\+oid sha256:([0-9a-f]{64})$/\1/p' | sort -u); do
+    case $known in *"$id"*) continue ;; esac
+    for file in .git/lfs/objects/*/*/"$id"; do
+        [ ! -f "$file" ] || { wc -c <"$file" && cat "$file"; } || exit
+    done
+done
+git diff-index --cached --binary "$REDLATCH_BASE" --"#;
+const _: () = assert!(REPLY_BYTES_MAX + 1 == 65537);
+
+/// The parts of the script's output.
+pub(super) struct Parts<'a> {
+    pub(super) reply: &'a [u8],
+    pub(super) lfs_contents: Vec<Vec<u8>>,
+    pub(super) patch: &'a [u8],
+}
+
+/// `None` if a content is cut.
+pub(super) fn split(output: &[u8]) -> Option<Parts<'_>> {
+    let mut parts = output.splitn(2, |it| *it == 0);
+    let (reply, mut rest) = (parts.next()?, parts.next().unwrap_or_default());
+    let mut lfs_contents = Vec::new();
+    while rest.first().is_some_and(u8::is_ascii_digit) {
+        let (size, after) = rest.split_at(rest.iter().position(|it| *it == b'\n')?);
+        let (content, after) = after
+            .get(1..)?
+            .split_at_checked(str::from_utf8(size).ok()?.parse().ok()?)?;
+        lfs_contents.push(content.to_vec());
+        rest = after;
+    }
+    Some(Parts {
+        reply,
+        lfs_contents,
+        patch: rest,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    /// `old.txt` and `raw.bin` are older than the attributes, so git would change them.
+    const PROJECT: &str = r#"git init -q . && mkdir .git/redlatch && : >.git/redlatch/prompt.md
+        printf 'old\r\n' >old.txt; echo raw >raw.bin; printf 'a\r\n' >notes.md; echo a >file; git add -A
+        printf '*.bin filter=lfs -text\n*.txt text\n' >.gitattributes; echo known >known.bin
+        git -c filter.lfs.process='git-lfs filter-process' add .gitattributes known.bin
+        git -c user.name=a -c user.email=a@b commit -qm base; export REDLATCH_BASE=$(git rev-parse HEAD)"#;
+
+    /// Runs a worker's command. Returns the patch, and the new content of Git LFS.
+    fn work(prepare: &str, command: &str) -> (String, Vec<Vec<u8>>) {
+        let home = tempfile::tempdir().expect("a folder");
+        let (tree, output) = (home.path().join("tree"), home.path().join("output"));
+        fs::create_dir(&tree).expect("a folder");
+        let ended = Command::new("/bin/sh")
+            .args(["-c", &format!("{PROJECT}\n{prepare}\n{SCRIPT}")])
+            .current_dir(&tree)
+            .envs([("HOME", home.path()), ("REDLATCH_OUTPUT", &output)])
+            .envs([
+                ("GIT_CONFIG_NOSYSTEM", "1"),
+                ("REDLATCH_ROLE", "worker"),
+                ("REDLATCH_COMMAND", command),
+            ])
+            .output()
+            .expect("a shell");
+        assert!(ended.status.success(), "{ended:?}");
+        let output = fs::read(output).expect("an output");
+        let parts = split(&output).expect("its parts");
+        (
+            String::from_utf8_lossy(parts.patch).into_owned(),
+            parts.lfs_contents,
+        )
+    }
+
+    fn paths(patch: &str) -> Vec<&str> {
+        patch
+            .lines()
+            .filter_map(|it| it.strip_prefix("diff --git a/")?.split(' ').next())
+            .collect()
+    }
+
+    #[test]
+    fn normalises_the_files_of_a_worker_and_leaves_the_others() {
+        let (patch, contents) = work(
+            "",
+            r"printf 'new\r\n' >new.txt; printf 'a\0b' >new.bin; mv known.bin moved.bin; git add -A",
+        );
+        assert_eq!(
+            paths(&patch),
+            ["known.bin", "moved.bin", "new.bin", "new.txt"]
+        );
+        assert!(
+            patch.ends_with("+new\n") && patch.contains("+size 3\n"),
+            "{patch}"
+        );
+        assert_eq!(contents, [b"a\0b"]);
+        assert_eq!(work("", "true"), (String::new(), Vec::new()));
+    }
+
+    #[test]
+    fn applies_new_attributes_to_old_files() {
+        let (patch, _) = work("", "echo '*.md text' >>.gitattributes");
+        assert_eq!(paths(&patch), [".gitattributes", "notes.md"]);
+    }
+
+    #[test]
+    fn keeps_the_previous_attempt_and_replaces_a_file_by_a_folder() {
+        let (patch, _) = work(
+            "echo b >earlier; git add earlier",
+            "rm file; mkdir file; echo c >file/inner",
+        );
+        assert_eq!(paths(&patch), ["earlier", "file", "file/inner"]);
+    }
+
+    #[test]
+    fn refuses_a_cut_content() {
+        assert!(split(b"{}\x009\ncut").is_none());
+    }
+}
