@@ -192,7 +192,12 @@ fn the_next_call_names_the_refused_commit(mcp: &mut Mcp, clone: &Checkout) {
         refused["next"]["arguments"],
         json!({ "commit": commit, "ref": "refs/heads/main", "rebase": true })
     );
-    mcp.until("land", &refused["next"]["arguments"], "has landed");
+    let done = mcp.until("land", &refused["next"]["arguments"], "has landed");
+    let pull = done["untrusted_data"]["location"]["pull_command"].as_str();
+    assert!(
+        pull.is_some_and(|it| it.starts_with("git pull --rebase")),
+        "{done}"
+    );
     let files = git(
         &clone.organism.join("repositories/demo.git"),
         &["ls-tree", "--name-only", "main"],

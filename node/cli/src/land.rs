@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_client::answer::{Landed, Location};
 use redlatch_client::{land, mission};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
@@ -57,6 +58,9 @@ pub(crate) struct Land {
     /// If the branch has moved on, rebase the commit on it, and land the result. Your files and branches stay as they are.
     #[arg(long, conflicts_with_all = ["evidence", "intent", "event_id"])]
     rebase: bool,
+    /// Create the branch even if its name looks like a slip of the default branch, such as origin/main.
+    #[arg(long, requires = "reference")]
+    new_branch: bool,
     /// Land without this named check; may be repeated. Persons then decide.
     #[arg(long, value_name = "CHECK")]
     waive: Vec<Name>,
@@ -79,20 +83,60 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         event_id: arguments.event_id,
         ask: arguments.ask,
         rebase: arguments.rebase,
+        new_branch: arguments.new_branch,
         waive: arguments.waive,
     };
     let landed = common.client("agent")?.land(&request).await;
-    let label = if landed.is_ok() { "landed" } else { "commit" };
+    let has_landed = landed.is_ok();
     common.print_result(landed, |answer| {
-        output::lines(&[
-            (label, answer.new.clone()),
+        let mut lines = vec![
+            (
+                if has_landed { "landed" } else { "commit" },
+                answer.new.clone(),
+            ),
             ("ref", answer.r#ref.clone()),
             ("intent", answer.intent.to_string()),
             ("marker", answer.marker.to_string()),
             ("position", answer.position.to_string()),
             ("outcome", answer.outcome.clone()),
-        ])
+        ];
+        if has_landed {
+            lines.extend(location(answer));
+        }
+        output::lines(&lines)
     })
+}
+
+/// The lines that say where the commit is now, and how it gets further.
+fn location(answer: &Landed) -> impl Iterator<Item = (&'static str, String)> {
+    let Location {
+        address,
+        is_origin,
+        push_command,
+        pull_command,
+    } = &answer.location;
+    let created = answer
+        .creates_protected_ref
+        .then(|| format!("{}, which is protected", answer.r#ref));
+    let origin = if *is_origin { ", which is origin" } else { "" };
+    [
+        ("created", created),
+        ("now in", Some(format!("{address}{origin}"))),
+        (
+            "origin",
+            push_command
+                .as_ref()
+                .map(|it| format!("is not updated; to publish the commit: {it}")),
+        ),
+        (
+            "clone",
+            pull_command
+                .as_ref()
+                .map(|it| format!("to update your branch: {it}")),
+        ),
+    ]
+    .into_iter()
+    .filter_map(|(label, text)| Some((label, text?)))
 }
 
 /// An unset variable of a script must not mean the default branch.

@@ -79,7 +79,7 @@ impl Remote {
 }
 
 /// The remote of the current branch, or else `origin`. `None` if the clone has neither.
-fn remote_of(git: &Git) -> Option<String> {
+pub(crate) fn remote_of(git: &Git) -> Option<String> {
     let remote = upstream(git, "remotename")
         .filter(|it| it != ".")
         .unwrap_or("origin".to_owned());
@@ -92,6 +92,16 @@ pub(crate) fn url(git: &Git, address: &str) -> String {
         .for_remote()
         .line(&["ls-remote", "--get-url", "--end-of-options", address]);
     expanded.unwrap_or_else(|_| address.to_owned())
+}
+
+/// The address without user and password, for the journal and for output.
+pub(crate) fn without_login(address: &str) -> String {
+    let Some((scheme, rest)) = address.split_once("://") else {
+        return address.to_owned();
+    };
+    let authority = rest.split('/').next().unwrap_or(rest);
+    let host_at = authority.rfind('@').map_or(0, |it| it + 1);
+    format!("{scheme}://{}", &rest[host_at..])
 }
 
 /// The protected branch that the current one follows, or else the default branch of the repository. Returns its name,
@@ -111,9 +121,7 @@ pub(crate) fn branch(
         .line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;
     // The clone may follow a branch that only another remote has.
     let mut heads = listed_refs(listed.as_bytes());
-    let default = listed
-        .lines()
-        .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
+    let default = default_in(&listed);
     let followed = followed
         .and_then(|it| heads.remove_entry(&it))
         .map(|(name, head)| (name, Some(head)));
@@ -122,6 +130,29 @@ pub(crate) fn branch(
         usage("the repository has no default branch yet")
             .hint("name the branch with --ref, such as --ref main")
     })
+}
+
+/// The name and the head of the repository's default branch. `None` before its first commit.
+///
+/// # Errors
+/// [`Failure`] if the repository cannot be read.
+pub(crate) fn default_branch(
+    git: &Git,
+    address: &str,
+) -> Result<Option<(String, Vec<u8>)>, Failure> {
+    let listed =
+        git.for_remote()
+            .line(&["ls-remote", "--symref", "--end-of-options", address, "HEAD"])?;
+    Ok(default_in(&listed)
+        .map(str::to_owned)
+        .zip(listed_refs(listed.as_bytes()).remove("HEAD")))
+}
+
+/// The ref that HEAD names, in the output of `ls-remote --symref`.
+fn default_in(listed: &str) -> Option<&str> {
+    listed
+        .lines()
+        .find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))
 }
 
 /// A field of the upstream of the current branch.

@@ -74,6 +74,17 @@ pub fn value(text: &str) -> String {
     without_padding(&line(text))
 }
 
+/// Quotes a word for a POSIX shell.
+pub fn shell_word(word: &str) -> String {
+    match word
+        .chars()
+        .all(|it| it.is_ascii_alphanumeric() || "/._-+".contains(it))
+    {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
 /// Escapes prose that is printed beside other values. A line break becomes an escape too.
 pub(crate) fn prose(text: &str) -> String {
     without_padding(&prose_line(text))

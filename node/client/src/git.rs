@@ -10,6 +10,7 @@
 //!
 //! Commits are hashed again here. This module judges nothing else in a repository.
 
+mod incomplete;
 mod reason;
 mod transport;
 
@@ -31,6 +32,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::environment::{self, blocking};
 
+pub(crate) use incomplete::FETCH_OBJECTS;
 pub use reason::{lines, reason};
 pub use transport::{Obstacle, obstacle, settings_around_caller};
 
@@ -196,8 +198,12 @@ pub struct Git {
     environment: Vec<(OsString, OsString)>,
     passed_variables: &'static [&'static str],
     is_remote: bool,
+    is_lazy: bool,
     time_limit: Option<Duration>,
 }
+
+/// Usual names of a default branch.
+pub const USUAL_DEFAULTS: [&str; 3] = ["main", "master", "trunk"];
 
 /// How much of git's messages a limited call reads, in bytes.
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024;
@@ -234,6 +240,7 @@ impl Git {
             // The repository's configuration may name files in the home folder.
             passed_variables: &["PATH", "HOME"],
             is_remote: false,
+            is_lazy: false,
             time_limit: None,
         }
     }
@@ -306,7 +313,14 @@ impl Git {
             .env("LC_ALL", "C")
             .env("GIT_ATTR_NOSYSTEM", "1")
             .env("GIT_NO_REPLACE_OBJECTS", "1")
-            .env("GIT_NO_LAZY_FETCH", "1")
+            .env(
+                "GIT_NO_LAZY_FETCH",
+                if self.is_remote && self.is_lazy {
+                    "0"
+                } else {
+                    "1"
+                },
+            )
             .env("GIT_OPTIONAL_LOCKS", "0")
             .env("GIT_TERMINAL_PROMPT", "0")
             .env("GIT_LITERAL_PATHSPECS", "1");
@@ -566,22 +580,6 @@ impl Git {
             Some(1) => Ok(false),
             _ => Err(self.failure(&arguments, &output)),
         }
-    }
-
-    /// Whether this repository is a shallow clone.
-    pub(crate) fn is_shallow(&self) -> bool {
-        let answer = self.line(&["rev-parse", "--is-shallow-repository"]);
-        answer.is_ok_and(|it| it == "true")
-    }
-
-    /// The command that fetches the missing history, if this repository is a shallow or partial clone.
-    pub(crate) fn completing_command(&self) -> Option<&'static str> {
-        if self.is_shallow() {
-            return Some("git fetch --unshallow");
-        }
-        let promisors = self.output(&["config", "--get-regexp", r"^remote\..*\.promisor$"]);
-        let is_partial = promisors.is_ok_and(|it| !it.stdout.is_empty());
-        is_partial.then_some("git fetch --refetch --no-filter")
     }
 }
 

@@ -16,9 +16,12 @@ mod decision;
 mod evidence;
 mod gate_claim;
 mod lfs;
+mod location;
 pub(crate) mod rebase;
 mod relayed;
 mod resume;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -93,6 +96,8 @@ pub struct Land {
     pub ask: bool,
     /// If the branch has moved on, rebase the commit on it, and land the result.
     pub rebase: bool,
+    /// Create the branch even if its name looks like a slip of the default branch.
+    pub new_branch: bool,
     /// Named checks without which persons are to decide.
     pub waive: Vec<Name>,
     /// Land this pull request of the forge in place of `commit`: its head, or a merge commit on the branch.
@@ -117,6 +122,7 @@ impl Land {
             event_id: None,
             ask: false,
             rebase: false,
+            new_branch: false,
             waive: Vec::new(),
             pull_request: None,
         }
@@ -132,6 +138,7 @@ struct Plan<'a> {
     /// Path or URL of the gated repository.
     remote: &'a str,
     land: LandPayload,
+    creates_protected_ref: bool,
     commit: ObjectId,
     evidence: Vec<Evidence>,
     executor: Option<&'a SubjectId>,
@@ -206,6 +213,14 @@ async fn land(
             let plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
             is_new = matches!(plan.start, Start::Freeze(..));
             creates_ref = plan.land.old.0.is_empty();
+            // Persons have confirmed the branches of a mission.
+            if is_new && creates_ref && !arguments.new_branch && arguments.mission.is_none() {
+                branch::check_new_name(
+                    &plan.git,
+                    plan.remote,
+                    plan.land.resource.reference.as_str(),
+                )?;
+            }
             attempt(&client, &signer, &in_force, plan).await
         };
         let failure = match attempted.await {
@@ -248,7 +263,7 @@ fn complete(
     signer: &Signer,
     in_force: &InForce,
 ) -> Result<Resolved, Failure> {
-    let git = Git::in_folder(&arguments.source);
+    let git = Git::in_folder(&arguments.source).with_lazy_fetch();
     let (named, format) = git.named_commit(&arguments.commit).map_err(no_source)?;
     let (mut commit, mut listed_head) = (named.clone(), None);
     let remote = Remote::find(
@@ -271,6 +286,7 @@ fn complete(
             in_force,
             number,
             &branch::name(&git, &arguments.reference)?,
+            client.reporter(),
         )?;
         (pull_request, commit) = (Some(request), candidate);
     }
@@ -284,12 +300,8 @@ fn complete(
             ));
         }
         let reference = branch::name(&git, &arguments.reference)?;
-        if let Some((head, rebased)) =
-            rebase::on_branch(&git, &remote.address, reference.as_str(), &commit, format)?
-        {
-            client.report(Progress::Rebased(head.to_string(), rebased.to_string()));
-            commit = rebased;
-        }
+        let branch = (remote.address.as_str(), reference.as_str());
+        commit = rebase::on_branch(&git, branch, &commit, format, client.reporter())?;
     }
     if commit != named {
         git.commit(&commit, format)?;
@@ -314,20 +326,14 @@ async fn attempt(
     branch::check_moves(&plan.land)?;
     let branch = plan.land.resource.clone();
     client.report(Progress::Landing(plan.commit.to_string(), branch));
-    let is_new = matches!(plan.start, Start::Freeze(..));
-    let inspect = || {
-        if is_new {
-            branch::check_moves_forward(&plan)?;
-        }
-        // The forge has the files of a pull request already.
-        Ok::<_, Failure>(plan.pull_request.is_none() && lfs::may_add_content(&plan)?)
-    };
-    let scope = *client.signed_status().await?.scope();
-    let (pushed, may_add_lfs) = together(|| push_candidate(&plan, (signer, scope)), inspect);
-    client.report(Progress::CandidatePushed(pushed?));
-    if may_add_lfs? {
-        lfs::upload(client, &plan)?;
+    if plan.creates_protected_ref {
+        client.reporter().notice(format!(
+            "{} does not exist yet: this landing creates it, and it is protected",
+            plan.land.resource.reference
+        ));
     }
+    let is_new = matches!(plan.start, Start::Freeze(..));
+    send_candidate(client, signer, &plan, is_new).await?;
     let mut checked = match is_new {
         true => checks::collect(client, signer, in_force, &plan).await?,
         false => Checked::default(),
@@ -350,6 +356,9 @@ async fn attempt(
     // The wait for COMMIT may have used up the deadline.
     client.restart_deadline();
     let transaction = commit_leaf.transaction;
+    let is_relayed = in_force
+        .relayed
+        .contains(plan.land.resource.repository.as_str());
     let landed_at = match plan.start {
         Start::Resume(_) => gate_claim::landed_at(client, transaction).await,
         Start::Freeze(..) => None,
@@ -357,10 +366,7 @@ async fn attempt(
     let outcome = if let Some(position) = landed_at {
         // Git refuses to push a commit again after a later landing.
         Some((position, OutcomeKind::Done))
-    } else if in_force
-        .relayed
-        .contains(plan.land.resource.repository.as_str())
-    {
+    } else if is_relayed {
         let wait = push_wait(client, plan, &watch, &commit_leaf);
         Some(relayed::outcome(client, &watch, plan, transaction, wait).await?)
     } else {
@@ -370,7 +376,34 @@ async fn attempt(
         client.report(Progress::Pushed);
         watch.outcome(REPORT_WAIT).await?
     };
-    Ok(report(plan, intent, &commit_leaf, outcome))
+    Ok(report(plan, intent, &commit_leaf, outcome, is_relayed))
+}
+
+/// Sends the commit, its evidence and its Git LFS content to the gated repository. A new landing must move the branch
+/// forward.
+async fn send_candidate(
+    client: &Client,
+    signer: &Signer,
+    plan: &Plan<'_>,
+    is_new: bool,
+) -> Result<(), Failure> {
+    let scope = *client.signed_status().await?.scope();
+    if is_new {
+        branch::complete_history(plan, client.reporter())?;
+    }
+    let inspect = || {
+        if is_new {
+            branch::check_moves_forward(plan)?;
+        }
+        // The forge has the files of a pull request already.
+        Ok::<_, Failure>(plan.pull_request.is_none() && lfs::may_add_content(plan)?)
+    };
+    let (pushed, may_add_lfs) = together(|| push_candidate(plan, (signer, scope)), inspect);
+    client.report(Progress::CandidatePushed(pushed?));
+    if may_add_lfs? {
+        lfs::upload(client, plan)?;
+    }
+    Ok(())
 }
 
 /// Checks the source repository, the journal and the branch.
@@ -386,7 +419,7 @@ async fn plan<'a>(
     signer: &Signer,
     in_force: &InForce,
 ) -> Result<Plan<'a>, Failure> {
-    let git = Git::in_folder(&arguments.source);
+    let git = Git::in_folder(&arguments.source).with_lazy_fetch();
     let resource = GitRef {
         repository: arguments
             .repository
@@ -422,8 +455,7 @@ async fn plan<'a>(
         };
         (Start::Freeze(request, store_version), land)
     };
-    let organism = client.genesis.organism_id();
-    let subjects = &in_force.subjects;
+    let (organism, subjects) = (client.genesis.organism_id(), &in_force.subjects);
     let evidence = evidence::read(&arguments.evidence, &land, organism, subjects)?;
     Ok(Plan {
         git,
@@ -432,6 +464,8 @@ async fn plan<'a>(
         remote: &arguments.repo,
         waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
         pull_request,
+        creates_protected_ref: land.old.0.is_empty()
+            && in_force.constitution.protects(&land.resource),
         land,
         commit,
         evidence,
@@ -541,6 +575,7 @@ fn report(
     intent: IntentDigest,
     commit_leaf: &CommitLeaf,
     outcome: Option<(u64, OutcomeKind)>,
+    is_relayed: bool,
 ) -> (Landed, Option<Failure>) {
     let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
     let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
@@ -556,6 +591,13 @@ fn report(
         new: plan.commit.to_string(),
         outcome: outcome_word.to_owned(),
         outcome_position: outcome.map(|(position, _)| Decimal(position)),
+        creates_protected_ref: plan.creates_protected_ref,
+        location: location::of(
+            &plan.git,
+            (plan.remote, plan.land.resource.reference.as_str()),
+            &plan.commit,
+            is_relayed,
+        ),
     };
     (answer, failure)
 }
@@ -577,34 +619,4 @@ fn outcome_failure(branch: &GitRef, intent: IntentDigest, outcome: OutcomeKind) 
     };
     let hint = format!("look at the branch, then run redlatch intent show {intent}");
     Some(Failure::new(ExitCode::Error, text).hint(hint))
-}
-
-#[cfg(test)]
-mod tests {
-    use redlatch_types::records::Text;
-
-    use super::*;
-
-    #[test]
-    fn a_push_is_repeated_if_the_gate_has_not_seen_the_commit_yet() {
-        let is_repeated = |code: &str| {
-            let text = format!("the gate of refs/heads/main: refused {code}: A reason.");
-            is_temporary_after_commit(&Failure::new(ExitCode::Refused, text))
-        };
-        assert!(is_repeated("not_committed") && !is_repeated("held"));
-    }
-
-    #[test]
-    fn only_a_done_effect_is_a_success() {
-        let branch = GitRef {
-            repository: "repo".parse().expect("a name"),
-            reference: Text::lossy("refs/heads/main"),
-        };
-        let intent = IntentDigest(Digest::ZERO);
-        let exit_code = |outcome| outcome_failure(&branch, intent, outcome).map(|it| it.code);
-        assert_eq!(exit_code(OutcomeKind::Done), None);
-        for outcome in [OutcomeKind::Failed, OutcomeKind::OutcomeUnknown] {
-            assert_eq!(exit_code(outcome), Some(ExitCode::Error), "{outcome}");
-        }
-    }
 }

@@ -203,6 +203,55 @@ async fn uses_the_callers_authority_and_credentials() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn lands_and_attests_in_a_clone_that_lacks_history_which_the_gate_needs() {
+    for option in ["--depth=1", "--filter=blob:none", "--filter=tree:0"] {
+        let mut bench = Bench::new().await;
+        bench.cluster.lock().decides = true;
+        bench.commit("replaced", "first");
+        let commit = bench.commit("replaced", "second");
+        bench
+            .git(&["config", "uploadpack.allowFilter", "true"])
+            .ok();
+        let source = format!("file://{}", bench.path("clone"));
+        for name in ["one", "other"] {
+            git_in(bench.folder.path(), &["clone", "-q", option, &source, name]).ok();
+        }
+        let mut caller = Caller::new(&bench);
+        let text = caller.land(&bench.path("repo.git"), "one", "HEAD").ok();
+        assert_eq!(bench.head(MAIN), commit, "{option}");
+        assert!(
+            text.contains(&format!("git push origin {commit}:{MAIN}")),
+            "{text}"
+        );
+        caller.folder = "other";
+        caller.attest(".", "HEAD", "cat replaced").ok();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn announces_a_new_branch_and_needs_an_option_for_a_slip_of_the_default_branch() {
+    let bench = Bench::new().await;
+    bench.cluster.lock().decides = true;
+    bench.bare(&["symbolic-ref", "HEAD", MAIN]).ok();
+    let [config, repo, source] = ["agent.toml", "repo.git", "clone"].map(|it| bench.path(it));
+    let land = |options: &[&str]| {
+        let words = [
+            "--config", &config, "land", "--repo", &repo, "--source", &source,
+        ];
+        Caller::new(&bench).redlatch(&[&words, options].concat())
+    };
+    land(&["--ref", "origin/main"]).refused("land with --ref main, or add --new-branch");
+    let text = land(&["--ref", "origin/main", "--new-branch"]).ok();
+    for part in [
+        "this landing creates it",
+        "created   refs/heads/origin/main, which is protected",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+    assert!(!land(&["--ref", "main"]).ok().contains("creat"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn shows_why_git_refuses_a_landing() {
     let bench = Bench::new().await;
     let caller = Caller::new(&bench);
@@ -210,6 +259,7 @@ async fn shows_why_git_refuses_a_landing() {
     let base = bench.folder.path();
     let source = format!("file://{}", bench.path("clone"));
     git_in(base, &["clone", "-q", "--depth=1", &source, "shallow"]).ok();
+    git_in(&bench.at("shallow"), &["remote", "remove", "origin"]).ok();
     let result = caller.land(&repo, "shallow", "HEAD");
     assert_eq!(result.code, 1, "{}", result.text);
     assert!(result.text.contains("shallow update not allowed"));

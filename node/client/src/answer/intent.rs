@@ -156,6 +156,24 @@ pub struct Landed {
     /// `done`, `failed`, `outcome_unknown` or `not_reported_yet`.
     pub outcome: String,
     pub outcome_position: Option<Decimal>,
+    /// Whether the landing has created a protected branch or tag.
+    #[serde(default)]
+    pub creates_protected_ref: bool,
+    #[serde(default)]
+    pub location: Location,
+}
+
+/// Where a commit has landed, seen from the caller's clone.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Location {
+    /// Path or URL of the repository that has the commit.
+    pub address: String,
+    /// Whether that repository is the clone's `origin`.
+    pub is_origin: bool,
+    /// Brings the commit to `origin`, if that is another repository.
+    pub push_command: Option<String>,
+    /// Brings the commit to the current branch, if that lacks it.
+    pub pull_command: Option<String>,
 }
 
 /// `gate attest`.

@@ -76,7 +76,7 @@ pub use host::{
 pub use install::{Attached, InstalledParty};
 pub use intent::{
     Approved, Attested, Claimed, CreatedAuthenticator, Declined, EnrolledPasskeys, GateClaim,
-    GateClaims, GateIdentity, Installed, Landed, Level, LiveIntent, LiveIntents, NewKey,
+    GateClaims, GateIdentity, Installed, Landed, Level, LiveIntent, LiveIntents, Location, NewKey,
     OpenClaims, Proposed, Reported, Submitted,
 };
 pub use intent_report::{Advice, Decision, Finding, IntentLeaf, IntentReport, Sentinel, Vote};

@@ -276,8 +276,10 @@ structures! {
     InstalledParty { party, organism, fingerprint, folder, written, kept, checked }
     Invalid { valid, reason }
     Landed {
-        intent, transaction, marker, position, repository, r#ref, old, new, outcome, outcome_position
+        intent, transaction, marker, position, repository, r#ref, old, new, outcome, outcome_position,
+        creates_protected_ref, location
     }
+    Location { address, is_origin, push_command, pull_command }
     Latch {
         latch, outbox_epoch, scopes, reason, ordered_by, latched_at, terminal_at, acknowledged_at, rollbacks
     }

@@ -1,6 +1,7 @@
 //! Looks up names in the repository that a user names with `--repo`.
 
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 use redlatch_link::text::pasted_id;
 
@@ -46,6 +47,40 @@ pub(crate) fn commit(
     parsed.ok_or_else(|| {
         usage("--commit is not a full object id").hint("git rev-parse prints one; HEAD works too")
     })
+}
+
+/// Fetches the files of the commit's history, if `repo` is a partial clone and the caller works in it. The settings of any
+/// other clone are not trusted.
+///
+/// # Errors
+/// [`Failure`] if the clone's remote does not send them.
+pub(crate) fn complete_own_clone(
+    repo: &str,
+    commit: &ObjectId,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
+    let Some(git) = folder(repo)
+        .map(|it| Git::in_folder(&it))
+        .filter(|it| it.promisor().is_some())
+    else {
+        return Ok(());
+    };
+    let common = ["rev-parse", "--path-format=absolute", "--git-common-dir"];
+    // Git refuses a current folder that belongs to another user, unless the caller has declared it safe.
+    let own = Command::new("git")
+        .args(common)
+        .stdin(Stdio::null())
+        .output();
+    let theirs = git.run(&common)?;
+    if own.is_ok_and(|it| it.stdout == theirs) {
+        let count = git.fetch_files(&[&commit.to_string()])?;
+        if count > 0 {
+            reporter.notice(format!(
+                "fetched {count} objects that the partial clone lacked"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {

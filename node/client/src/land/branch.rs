@@ -6,12 +6,13 @@ use redlatch_proto::v1;
 use redlatch_types::Refusal;
 use redlatch_types::records::{GitRef, LandPayload, TAGS, Text};
 
-use super::Plan;
+use super::{Plan, rebase};
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::git::{self, Git, ObjectId};
+use crate::git::{self, Git, ObjectId, USUAL_DEFAULTS};
 use crate::intent::cause::{ALREADY_LANDED, BRANCH_MOVED, Cause};
-use crate::progress::Progress;
+use crate::progress::{Progress, Reporter};
+use crate::{clone, escape};
 
 /// A part of the cause if journal and repository disagree, as they do for a moment during each landing.
 const IN_THE_JOURNAL: &str = "in the journal, but";
@@ -113,6 +114,97 @@ pub(super) fn check_moves(land: &LandPayload) -> Result<(), Failure> {
     }
 }
 
+/// Refuses to create a branch whose name looks like a slip of the default branch.
+///
+/// # Errors
+/// [`Failure`] that names the default branch, and the option that creates the branch anyway.
+pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result<(), Failure> {
+    let Some(name) = reference.strip_prefix(BRANCHES) else {
+        return Ok(());
+    };
+    let Some((default, _)) = clone::default_branch(git, remote)? else {
+        return Ok(());
+    };
+    let default = default.strip_prefix(BRANCHES).unwrap_or(&default);
+    if !is_slip(name, default, git.line(&["remote"])?.lines()) {
+        return Ok(());
+    }
+    let (name, default) = (escape::value(name), escape::value(default));
+    let what = format!(
+        "the repository has no branch {name}, and that name looks like a slip of its default branch {default}"
+    );
+    Err(Cause::over(Refusal::UnlandableCandidate, what)
+        .failure()
+        .hint(format!(
+            "land with --ref {default}, or add --new-branch to create {name}"
+        )))
+}
+
+/// Whether `name` probably means the default branch: it has a remote's name in front, another letter case or one wrong
+/// letter, or both names are usual for a default branch.
+pub(super) fn is_slip<'a>(
+    name: &str,
+    default: &str,
+    remotes: impl Iterator<Item = &'a str>,
+) -> bool {
+    let tracking = name.strip_prefix("remotes/").unwrap_or(name);
+    let mut remotes = remotes.chain(["origin", "upstream"]);
+    let local = remotes.find_map(|it| tracking.strip_prefix(it)?.strip_prefix('/'));
+    let (name, default) = (local.unwrap_or(name).to_lowercase(), default.to_lowercase());
+    if name == "head"
+        || [&name, &default]
+            .iter()
+            .all(|it| USUAL_DEFAULTS.contains(&it.as_str()))
+    {
+        return true;
+    }
+    let (mut typed, mut meant) = (name.as_bytes(), default.as_bytes());
+    while let ([a, typed_rest @ ..], [b, meant_rest @ ..]) = (typed, meant)
+        && a == b
+    {
+        (typed, meant) = (typed_rest, meant_rest);
+    }
+    while let ([typed_rest @ .., a], [meant_rest @ .., b]) = (typed, meant)
+        && a == b
+    {
+        (typed, meant) = (typed_rest, meant_rest);
+    }
+    let is_one_edit = match (typed, meant) {
+        ([] | [_], [] | [_]) => true,
+        ([a, b], [c, d]) => (a, b) == (d, c),
+        _ => false,
+    };
+    // Another number is another version.
+    is_one_edit && !typed.iter().chain(meant).any(u8::is_ascii_digit)
+}
+
+/// Gives a shallow clone the head that the commit is compared with, and the history between the two.
+///
+/// # Errors
+/// [`Failure`] if the gated repository cannot be read.
+pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(), Failure> {
+    if !plan.git.is_shallow() {
+        return Ok(());
+    }
+    let base = match plan.land.old.0.is_empty() {
+        true => clone::default_branch(&plan.git, plan.remote)?,
+        false => Some((
+            plan.land.resource.reference.to_string(),
+            plan.land.old.0.clone(),
+        )),
+    };
+    if let Some((reference, head)) = base
+        && let Some((head, format)) = ObjectId::of_bytes(&head)
+    {
+        rebase::fetch(&plan.git, plan.remote, &reference, &head, format)?;
+        // The gate may have the missing history under another ref. If it does not, the push fails.
+        if let Err(failure) = rebase::deepen(&plan.git, &head, &plan.commit, reporter) {
+            reporter.notice(format!("warning: {}", failure.text));
+        }
+    }
+    Ok(())
+}
+
 /// Checks that the landing moves the branch forward.
 ///
 /// # Errors
@@ -140,8 +232,8 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
         let failure = Cause::over(Refusal::StaleHead, what).failure();
         return Err(failure.hint("there is nothing to land"));
     }
-    // A shallow clone cannot tell. The verifiers and the gate can.
-    if git.is_shallow() {
+    // This clone cannot tell. The verifiers and the gate can.
+    if git.is_shallow() && (!has_head || git.is_cut_between(&head, commit)?) {
         return Ok(());
     }
     let what = format!("{BRANCH_MOVED} to {head}, and the commit is not based on that");

@@ -1,5 +1,8 @@
 //! Rebases a commit on the head of its branch, in a working tree of its own.
 //!
+//! A rebase leaves out merge commits, and commits that the branch seems to have. So its result is compared with a true
+//! merge.
+//!
 //! The new commits go into the objects of the source repository. Its refs, its index and its files stay as they are.
 
 use std::path::Path;
@@ -8,39 +11,111 @@ use redlatch_link::exit::ExitCode;
 use redlatch_types::Refusal;
 
 use crate::failure::Failure;
-use crate::git::{Git, GitError, ObjectFormat, ObjectId};
-use crate::{escape, push};
+use crate::git::{FETCH_OBJECTS, Git, GitError, ObjectFormat, ObjectId};
+use crate::progress::{Progress, Reporter};
+use crate::{clone, escape, push};
 
 /// Most conflicting files that are named.
 const NAMED_MAX: usize = 20;
 
-/// The head of the branch, and the commit rebased on it. `None` if the commit needs no rebase.
+/// The commit to land: `commit` itself if it needs no rebase, or else the rebased commit. If a rebase would lose what a
+/// merge commit has changed, it is a merge of `commit` into the branch.
 ///
 /// # Errors
-/// [`Failure`] that names the files in conflict.
+/// [`Failure`] that names the files in conflict, or the files whose changes a rebase would lose.
 pub(super) fn on_branch(
     git: &Git,
-    remote: &str,
-    reference: &str,
+    (remote, reference): (&str, &str),
     commit: &ObjectId,
     format: ObjectFormat,
-) -> Result<Option<(ObjectId, ObjectId)>, Failure> {
+    reporter: &Reporter,
+) -> Result<ObjectId, Failure> {
     let Some(head) = push::remote_head(git, remote, reference, format)? else {
-        return Ok(None);
+        return Ok(commit.clone());
     };
     fetch(git, remote, reference, &head, format)?;
+    deepen(git, &head, commit, reporter)?;
     if git.is_ancestor(&head, commit)? || git.is_ancestor(commit, &head)? {
-        return Ok(None);
+        return Ok(commit.clone());
     }
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
-    let own = workplace(git, folder.path(), commit, format)?;
+    let own = workplace(git, folder.path(), [&head, commit], format)?;
     let (onto, from) = (head.to_string(), commit.to_string());
-    own.run(&["checkout", "-q", "--detach", &from])?;
-    let hint = format!("run git rebase {onto}, resolve the conflicts, and run redlatch land again");
-    own.run(&["rebase", "-q", &onto])
-        .map_err(|error| conflict(&own, error, reference, hint))?;
-    let rebased = own.resolve("HEAD", format)?;
-    Ok(Some((head, rebased)))
+    let has_merges = !own
+        .run(&["rev-list", "--merges", &format!("{onto}..{from}")])?
+        .is_empty();
+    let result_of = |start: &str, command: &[&str]| {
+        own.run(&["checkout", "-q", "--force", "--detach", start])?;
+        let verb = if has_merges { "merge" } else { "rebase" };
+        let hint =
+            format!("run git {verb} {onto}, resolve the conflicts, and run redlatch land again");
+        own.run(command)
+            .map_err(|error| conflict(&own, error, reference, hint))?;
+        Ok::<_, Failure>(own.resolve("HEAD", format)?)
+    };
+    let message = format!("Merge commit {from} into {reference}");
+    let merged = result_of(&onto, &["merge", "-q", "--no-ff", "-m", &message, &from]);
+    let rebased = result_of(&from, &["rebase", "-q", &onto]);
+    let lost = match (&merged, &rebased) {
+        (Ok(merged), Ok(rebased)) => {
+            changed_files(&own, &[&merged.to_string(), &rebased.to_string()])?
+        }
+        _ => None,
+    };
+    if has_merges && (merged.is_err() || rebased.is_err() || lost.is_some()) {
+        let merged = merged?;
+        reporter.notice(format!(
+            "merged into {head}, because a rebase would lose the work in a merge commit: the commit is now {merged}, \
+             and your files are unchanged"
+        ));
+        return Ok(merged);
+    }
+    if let Some(files) = lost {
+        let text = format!(
+            "refused: {}: a rebase on {reference} and a merge give different results in {files}",
+            Refusal::StaleHead.code()
+        );
+        return Err(Failure::new(ExitCode::Refused, text).hint(format!(
+            "the branch may have had one of your commits before: run git rebase {onto}, check those files, and run \
+             redlatch land again"
+        )));
+    }
+    // The merge alone conflicts if later commits change a commit that has landed under another id.
+    let rebased = rebased?;
+    reporter.report(Progress::Rebased(onto, rebased.to_string()));
+    Ok(rebased)
+}
+
+/// Fetches the history of a shallow clone, if the clone ends before the two commits meet.
+///
+/// # Errors
+/// [`Failure`] if the clone's remote does not have that history.
+pub(super) fn deepen(
+    git: &Git,
+    head: &ObjectId,
+    commit: &ObjectId,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
+    if !git.is_cut_between(head, commit)? {
+        return Ok(());
+    }
+    let hint = "the source repository lacks a part of its history: run git fetch --unshallow in it";
+    if let Some(remote) = clone::remote_of(git) {
+        reporter.notice(format!(
+            "the shallow clone ends too early: fetching its history from {}",
+            escape::value(&remote)
+        ));
+        git.unshallow(&remote)
+            .map_err(|error| Failure::from(error).hint(hint))?;
+    }
+    match git.is_cut_between(head, commit)? {
+        true => Err(Failure::new(
+            ExitCode::Error,
+            format!("the shallow clone cannot compare the commit with {head}"),
+        )
+        .hint(hint)),
+        false => Ok(()),
+    }
 }
 
 /// Fetches a ref unless the source repository has its commit. No ref of the source changes.
@@ -52,52 +127,50 @@ pub(crate) fn fetch(
     format: ObjectFormat,
 ) -> Result<(), GitError> {
     if git.resolve(&head.to_string(), format).is_err() {
-        let options = [
-            "fetch",
-            "-q",
-            "--no-tags",
-            "--no-write-fetch-head",
-            "--no-recurse-submodules",
-            "--refmap=",
-            "--end-of-options",
-        ];
+        let options = ["--refmap=", "--end-of-options", remote, reference];
         git.for_remote()
-            .run(&[&options[..], &[remote, reference]].concat())?;
+            .run(&[&FETCH_OBJECTS[..], &options].concat())?;
     }
     Ok(())
 }
 
-/// The failure of a rebase or merge, with the files in conflict if there are any.
-pub(super) fn conflict(own: &Git, error: GitError, reference: &str, hint: String) -> Failure {
-    let listed = own
-        .run(&["diff", "--name-only", "--diff-filter=U", "-z"])
-        .unwrap_or_default();
+/// The files that `git diff` lists with these arguments, as a part of a sentence. `None` if there is no file.
+fn changed_files(own: &Git, arguments: &[&str]) -> Result<Option<String>, GitError> {
+    let listed = own.run(
+        &[
+            &["diff", "--name-only", "--ignore-submodules=none", "-z"],
+            arguments,
+        ]
+        .concat(),
+    )?;
     let listed = String::from_utf8_lossy(&listed);
-    let files: Vec<String> = listed
-        .split_terminator('\0')
-        .map(|it| escape::value(it).to_string())
-        .collect();
-    if files.is_empty() {
-        return error.into();
-    }
+    let files: Vec<String> = listed.split_terminator('\0').map(escape::value).collect();
     let more = if files.len() > NAMED_MAX {
         ", and more"
     } else {
         ""
     };
-    let named = files[..files.len().min(NAMED_MAX)].join(", ");
+    Ok((!files.is_empty()).then(|| files[..files.len().min(NAMED_MAX)].join(", ") + more))
+}
+
+/// The failure of a rebase or merge, with the files in conflict if there are any.
+pub(super) fn conflict(own: &Git, error: GitError, reference: &str, hint: String) -> Failure {
+    let Ok(Some(files)) = changed_files(own, &["--diff-filter=U"]) else {
+        return error.into();
+    };
     let text = format!(
-        "refused: {}: the commit conflicts with {reference} in {named}{more}",
+        "refused: {}: the commit conflicts with {reference} in {files}",
         Refusal::StaleHead.code()
     );
     Failure::new(ExitCode::Refused, text).hint(hint)
 }
 
-/// An empty repository in `folder` that has the objects of the source, and commits as the commit's committer.
+/// An empty repository in `folder` that has the objects to combine `head` and `commit`. It commits as the committer of
+/// `commit`.
 pub(super) fn workplace(
     source: &Git,
     folder: &Path,
-    commit: &ObjectId,
+    [head, commit]: [&ObjectId; 2],
     format: ObjectFormat,
 ) -> Result<Git, GitError> {
     let path = |name| source.line(&["rev-parse", "--path-format=absolute", "--git-path", name]);
@@ -110,12 +183,16 @@ pub(super) fn workplace(
             &commit.to_string(),
         ])
     };
+    source.fetch_files(&[&format!("{head}...{commit}")])?;
     let own = Git::init(folder, format)?;
     if source.is_shallow() {
         std::fs::copy(path("shallow")?, folder.join(".git/shallow")).map_err(GitError::Start)?;
     }
+    let (name, email) = (committer("%cn")?, committer("%ce")?);
     Ok(own
         .with("GIT_OBJECT_DIRECTORY", path("objects")?)
-        .with("GIT_COMMITTER_NAME", committer("%cn")?)
-        .with("GIT_COMMITTER_EMAIL", committer("%ce")?))
+        .with("GIT_AUTHOR_NAME", &name)
+        .with("GIT_AUTHOR_EMAIL", &email)
+        .with("GIT_COMMITTER_NAME", name)
+        .with("GIT_COMMITTER_EMAIL", email))
 }

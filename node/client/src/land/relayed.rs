@@ -18,7 +18,7 @@ use crate::failure::{Failure, refused, usage};
 use crate::git::{Git, GitError, ObjectId};
 use crate::in_force::InForce;
 use crate::intent::watch::Watch;
-use crate::progress::{Progress, Step};
+use crate::progress::{Progress, Reporter, Step};
 use crate::{escape, push, status};
 
 /// Pause between two questions about the outcome.
@@ -39,6 +39,7 @@ pub(super) fn candidate(
     in_force: &InForce,
     number: u64,
     branch: &Text,
+    reporter: &Reporter,
 ) -> Result<(PullRequestV1, ObjectId), Failure> {
     if !in_force.relayed.contains(remote.name.as_str()) {
         let text = format!(
@@ -68,6 +69,7 @@ pub(super) fn candidate(
     };
     let base = fetched(branch.as_str())?
         .ok_or_else(|| usage(&format!("the forge has no branch {branch}")))?;
+    rebase::deepen(git, &base, &head, reporter)?;
     if git.is_ancestor(&head, &base)? {
         let text = format!(
             "refused: {}: pull request {number} is merged already",
@@ -105,7 +107,7 @@ fn merge(
         &onto,
         &from,
     ])?;
-    let mut own = rebase::workplace(git, folder.path(), head, format)?;
+    let mut own = rebase::workplace(git, folder.path(), [base, head], format)?;
     for role in ["AUTHOR", "COMMITTER"] {
         for (field, value) in [
             ("NAME", "redlatch"),

@@ -14,7 +14,7 @@ use redlatch_types::records::ContractV1;
 use super::target::{ABSENT, Seen, Sources};
 use crate::attest::source;
 use crate::client::Client;
-use crate::clone;
+use crate::clone::{self, without_login};
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
@@ -130,16 +130,6 @@ fn gate_in(repository: &Path) -> Option<GateConfig> {
     let (_, rest) = hook.split_once(" gate pre-receive --config '")?;
     let path = rest.lines().next()?.strip_suffix('\'')?;
     config::load(&config::Sources::none().file(path.replace(r"'\''", "'"))).ok()
-}
-
-/// The address without user and password, because the journal keeps it forever.
-fn without_login(address: &str) -> String {
-    let Some((scheme, rest)) = address.split_once("://") else {
-        return address.to_owned();
-    };
-    let authority = rest.split('/').next().unwrap_or(rest);
-    let host_at = authority.rfind('@').map_or(0, |it| it + 1);
-    format!("{scheme}://{}", &rest[host_at..])
 }
 
 #[cfg(test)]

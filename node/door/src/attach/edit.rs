@@ -2,6 +2,7 @@
 
 use jsonc_parser::ParseOptions;
 use jsonc_parser::cst::{CstInputValue, CstObject, CstRootNode};
+use redlatch_client::escape::shell_word;
 use serde_json::{Value, json};
 use toml_edit::{Array, DocumentMut, Item, Table, value};
 
@@ -113,8 +114,9 @@ pub(super) fn has_hook(host: Host, text: &str) -> bool {
 }
 
 pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
-    let line = command
-        .map(|it| Vec::from_iter(it.iter().map(|it| quoted(it))).join(" ") + &hook_ending(host));
+    let line = command.map(|it| {
+        Vec::from_iter(it.iter().map(|it| shell_word(it))).join(" ") + &hook_ending(host)
+    });
     let entry = line.map(|line| match host {
         Host::Cursor => json!({ "command": line, "failClosed": true }),
         _ => json!({ "matcher": "*", "hooks": [{ "type": "command", "command": line }] }),
@@ -237,17 +239,6 @@ fn input(value: &Value) -> CstInputValue {
                 .map(|(name, it)| (name.clone(), input(it)))
                 .collect(),
         ),
-    }
-}
-
-/// A word for a POSIX shell.
-fn quoted(word: &str) -> String {
-    match word
-        .chars()
-        .all(|it| it.is_ascii_alphanumeric() || "/._-+".contains(it))
-    {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
     }
 }
 

@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_client::answer::{Landed, Location};
 use redlatch_client::git::Git;
 use redlatch_client::intent::NOT_WANTED;
 use redlatch_client::{ExitCode, Failure, Progress, Refusal, Reporter, Step, land, refused};
@@ -42,6 +43,9 @@ pub(crate) struct Land {
     /// If the branch has moved on, rebase the commit, and land the result. Your files stay as they are.
     #[serde(default)]
     rebase: bool,
+    /// Create the branch even if its name looks like a slip of the default branch.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    new_branch: bool,
     /// Let persons decide if no grant reaches the landing.
     #[serde(default)]
     ask: bool,
@@ -68,6 +72,9 @@ pub(crate) struct Landing {
     intent: Option<String>,
     /// The latest step.
     progress: String,
+    /// Where the commit is, once it has landed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    location: Option<Location>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -128,6 +135,7 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         reference: None,
         intent: None,
         progress: String::new(),
+        location: None,
     };
     let asked = Record {
         request,
@@ -267,17 +275,17 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
     world::spawn(async move {
         let landed = async {
             door.check_agent(client.deadline()).await?;
-            Ok::<_, Failure>(client.land(&request).await?.intent)
+            Ok::<_, Failure>(client.land(&request).await?)
         };
         let landed = landed.await;
         change(&|it| {
             it.landing.intent = landed
                 .as_ref()
                 .ok()
-                .map(ToString::to_string)
+                .map(|it| it.intent.to_string())
                 .or(it.landing.intent.take());
             it.end = Some(match &landed {
-                Ok(_) => it.landed(),
+                Ok(answer) => it.landed(answer),
                 Err(failure) => it.failed(failure),
             });
         });
@@ -304,6 +312,7 @@ impl Record {
                 .map(|it| parse("event_id", it))
                 .transpose()?,
             rebase: asked.rebase && self.event_id.is_none(),
+            new_branch: asked.new_branch,
             ask: asked.ask,
             pull_request,
             mission: asked.mission.as_ref().map(Mission::number),
@@ -353,16 +362,33 @@ impl Record {
         Reply::new(State::Waiting, self.landing.clone(), next)
     }
 
-    fn landed(&self) -> Reply<Landing> {
-        let text = match self.request.rebase {
-            true => "The commit has landed. `git pull --rebase` updates your branch.",
-            false => "The commit has landed.",
-        };
+    fn landed(&self, answer: &Landed) -> Reply<Landing> {
+        let location = &answer.location;
+        let sentences = [
+            (true, "The commit has landed."),
+            (
+                answer.creates_protected_ref,
+                "The landing has created the branch, which is protected.",
+            ),
+            (
+                location.push_command.is_some(),
+                "Origin is not updated: tell your user about location.push_command.",
+            ),
+            (
+                location.pull_command.is_some(),
+                "Update your branch with location.pull_command.",
+            ),
+        ];
+        let text = Vec::from_iter(sentences.iter().filter(|it| it.0).map(|it| it.1)).join(" ");
         let next = match &self.request.mission {
-            Some(mission) => Next::call(text, "mission_next", json!({ "mission": mission })),
-            None => Next::say(text),
+            Some(mission) => Next::call(&text, "mission_next", json!({ "mission": mission })),
+            None => Next::say(&text),
         };
-        Reply::new(State::Done, self.landing.clone(), next)
+        let landing = Landing {
+            location: Some(location.clone()),
+            ..self.landing.clone()
+        };
+        Reply::new(State::Done, landing, next)
     }
 
     fn failed(&self, failure: &Failure) -> Reply<Landing> {
@@ -414,6 +440,9 @@ impl Record {
                     rebase: true,
                     ..same
                 },
+            ),
+            Some(Refusal::UnlandableCandidate) if hints("--new-branch") => Next::say(
+                "The name looks like a slip of the default branch. Correct `ref`, or set `new_branch` to create this branch.",
             ),
             Some(Refusal::Unauthorized) if hints("--ask") && !asked.ask => again(
                 "No grant reaches this landing. Ask persons to decide it.",
