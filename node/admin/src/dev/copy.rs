@@ -1,36 +1,250 @@
 //! Makes the gated copy of the user's repository.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{fs, io};
 
-use redlatch_client::Failure;
-use redlatch_client::git::Git;
+use redlatch_client::git::{Git, USUAL_DEFAULTS, settings_around_caller};
+use redlatch_client::{Failure, escape};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::FileError;
+use redlatch_terminal::output;
 
 use crate::services::binary;
 
-/// Copies the branches and tags of a repository, and installs the gate in the copy.
+#[cfg(test)]
+mod tests;
+
+/// The beginning of the refs that follow the branches of `origin`.
+const TRACKING: &str = "refs/remotes/origin/";
+
+/// Copies the branches, tags and Git LFS content of a repository, and installs the gate in the copy.
 pub(super) fn copy(repo: &str, gated: &Path, organism: &Path) -> Result<(), Failure> {
-    let (git, gated) = (Git::in_folder(Path::new(".")), gated.display().to_string());
-    git.for_remote().run(&[
+    for note in copy_repository(repo, gated)? {
+        output::note(&escape::line(&note));
+    }
+    install_gate(&gated.display().to_string(), organism)
+}
+
+/// A repository on this machine.
+struct Local {
+    git: Git,
+    /// The top of its work tree, or its git directory.
+    top: String,
+}
+
+impl Local {
+    /// The repository that has this folder. `None` for any other address.
+    fn find(repo: &str) -> Option<Local> {
+        let git = Git::in_folder(Path::new(repo.strip_prefix("file://").unwrap_or(repo)));
+        let top = git
+            .line(&["rev-parse", "--show-toplevel"])
+            .or_else(|_| git.line(&["rev-parse", "--absolute-git-dir"]))
+            .ok()?;
+        Some(Local {
+            git: Git::in_folder(Path::new(&top)),
+            top,
+        })
+    }
+
+    fn has(&self, reference: &str) -> bool {
+        self.git.run(&["show-ref", "--verify", reference]).is_ok()
+    }
+
+    /// The URL or the absolute path of the remote that the clone came from.
+    fn origin(&self) -> Option<String> {
+        let name = self.git.promisor().unwrap_or("origin".to_owned());
+        let url = self
+            .git
+            .line(&["config", "--get", &format!("remote.{name}.url")])
+            .ok()?;
+        let path = Path::new(&self.top).join(&url).canonicalize();
+        Some(path.map_or(url, |it| it.display().to_string()))
+    }
+
+    /// The project's default branch and the reason for it, unless HEAD of the copy is the best guess.
+    fn default_branch(&self, is_from_origin: bool) -> Option<(String, &'static str)> {
+        let target = self
+            .git
+            .line(&["symbolic-ref", &format!("{TRACKING}HEAD")])
+            .unwrap_or_default();
+        if let Some(name) = target.strip_prefix(TRACKING).filter(|_| self.has(&target)) {
+            return Some((name.to_owned(), "from origin/HEAD"));
+        }
+        // HEAD of a bare repository is a decision. In a work tree, it is only the branch in use.
+        if is_from_origin || self.git.line(&["rev-parse", "--is-bare-repository"]).ok()? == "true" {
+            return None;
+        }
+        let current = self.git.line(&["branch", "--show-current"]).ok()?;
+        let usual = USUAL_DEFAULTS.into_iter().filter(|it| {
+            self.has(&format!("refs/heads/{it}")) || self.has(&format!("{TRACKING}{it}"))
+        });
+        let name = usual.min_by_key(|it| *it != current)?;
+        Some((
+            name.to_owned(),
+            "by its name, because the clone has no origin/HEAD",
+        ))
+    }
+
+    /// The folder of the clone's Git LFS content.
+    fn lfs_objects(&self) -> Result<PathBuf, Failure> {
+        let common = self
+            .git
+            .line(&["rev-parse", "--path-format=absolute", "--git-common-dir"])?;
+        let storage = self
+            .git
+            .for_remote()
+            .line(&["config", "--type=path", "lfs.storage"]);
+        Ok(Path::new(&common)
+            .join(storage.as_deref().unwrap_or("lfs"))
+            .join("objects"))
+    }
+}
+
+/// Makes the copy. Returns what the user should know about it.
+fn copy_repository(repo: &str, gated: &Path) -> Result<Vec<String>, Failure> {
+    let local = Local::find(repo);
+    let source = local.as_ref().map_or(repo, |it| &it.top);
+    let origin = local.as_ref().and_then(Local::origin);
+    // A gate needs the whole history. The origin of a shallow or partial clone has it.
+    let is_incomplete = local
+        .iter()
+        .any(|it| it.git.is_shallow() || it.git.promisor().is_some());
+    let history = origin.as_deref().filter(|_| is_incomplete);
+    let copy = clone(source, history, gated)?;
+    let mut notes = Vec::from_iter(history.map(|_| {
+        format!("{source} lacks a part of its history, so the copy has that part from origin")
+    }));
+    let mut reason = "from HEAD";
+    if let Some(local) = &local {
+        if let Some((name, why)) = local.default_branch(history.is_some()) {
+            let branch = format!("refs/heads/{name}");
+            if !local.has(&branch) {
+                fetch(&copy, source, &[&format!("+{TRACKING}{name}:{branch}")])?;
+            }
+            copy.run(&["symbolic-ref", "HEAD", &branch])?;
+            reason = why;
+        }
+        let objects = local.lfs_objects()?;
+        link_files(&objects, &gated.join("lfs/objects"))
+            .map_err(FileError::io("copy", &objects))?;
+    }
+    let branch = copy.line(&["symbolic-ref", "HEAD"]).map_err(|_| {
+        let text =
+            format!("cannot tell the default branch of {repo}, because its HEAD is detached");
+        Failure::new(ExitCode::Usage, text)
+            .hint("switch to that branch, or run git remote set-head origin --auto")
+    })?;
+    notes.push(format!(
+        "the default branch is {} ({reason}); landings go to the gated copy {}",
+        branch.trim_start_matches("refs/heads/"),
+        gated.display()
+    ));
+    notes.extend(fetch_lfs(
+        &copy,
+        &branch,
+        origin.as_deref().unwrap_or(source),
+    ));
+    Ok(notes)
+}
+
+/// Clones `source` to `gated`. With a `history`, it clones that first, and then adds the branches and tags of `source`.
+fn clone(source: &str, history: Option<&str>, gated: &Path) -> Result<Git, Failure> {
+    let settings = settings_around_caller();
+    let connected = |git: Git| {
+        settings
+            .iter()
+            .fold(git.for_remote(), |git, (name, value)| git.with(name, value))
+    };
+    let options = [
         "clone",
         "-q",
         "--bare",
         "--no-local",
         "--template=",
         "--end-of-options",
-        repo,
-        &gated,
-    ])?;
-    if Git::of_directory(Path::new(&gated)).line(&["rev-parse", "--is-shallow-repository"])?
-        == "true"
-    {
-        return Err(
-            Failure::new(ExitCode::Usage, format!("{repo} is a shallow clone"))
-                .hint("run git fetch --unshallow in it"),
-        );
+    ];
+    let (first, path) = (history.unwrap_or(source), gated.to_string_lossy());
+    let cloned =
+        connected(Git::in_folder(Path::new("."))).run(&[&options[..], &[first, &path]].concat());
+    cloned.map_err(|error| match history {
+        Some(_) => Failure::from(error).hint(format!(
+            "{source} lacks a part of its history, so its origin must answer"
+        )),
+        None => error.into(),
+    })?;
+    let copy = connected(Git::of_directory(gated));
+    if history.is_some() {
+        fetch(
+            &copy,
+            source,
+            &["+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"],
+        )?;
     }
+    match copy.is_shallow() {
+        true => Err(shallow(source)),
+        false => Ok(copy),
+    }
+}
+
+/// Fetches refs into the copy. Git only warns about a ref whose history is missing.
+fn fetch(copy: &Git, source: &str, refspecs: &[&str]) -> Result<(), Failure> {
+    let options = ["fetch", "-q", "--no-tags", "--end-of-options", source];
+    let output = copy.success(&[&options, refspecs].concat())?;
+    match String::from_utf8_lossy(&output.stderr).contains("shallow roots are not allowed") {
+        true => Err(shallow(source)),
+        false => Ok(()),
+    }
+}
+
+fn shallow(source: &str) -> Failure {
+    let text = format!("{source} is a shallow clone, and no origin has its history");
+    Failure::new(ExitCode::Usage, text).hint("run git fetch --unshallow in it")
+}
+
+/// Fetches the Git LFS content of a branch that the copy still lacks. Returns a warning if that fails.
+fn fetch_lfs(copy: &Git, branch: &str, from: &str) -> Option<String> {
+    let search = [
+        "grep",
+        "-q",
+        "-F",
+        "filter=lfs",
+        branch,
+        "--",
+        "*.gitattributes",
+    ];
+    copy.clone()
+        .with("GIT_LITERAL_PATHSPECS", "0")
+        .run(&search)
+        .ok()?;
+    let setting = format!("remote.source.url={from}");
+    let error = copy
+        .run(&["-c", &setting, "lfs", "fetch", "source", branch])
+        .err()?;
+    Some(format!(
+        "WARNING: the copy lacks content of Git LFS, so a clone of it fails: {error}. Install git-lfs, run git lfs \
+         fetch --all in your clone, and make a new organism"
+    ))
+}
+
+/// Links or copies all files below a folder, if that exists. Git LFS never changes a stored file.
+fn link_files(from: &Path, to: &Path) -> io::Result<()> {
+    if !from.is_dir() {
+        return Ok(());
+    }
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        match entry.file_type()?.is_dir() {
+            true => link_files(&from, &to)?,
+            false => fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?,
+        }
+    }
+    Ok(())
+}
+
+fn install_gate(gated: &str, organism: &Path) -> Result<(), Failure> {
     // The hooks keep this path. With `..` in it, they would need the current folder for ever.
     let organism = organism
         .canonicalize()
@@ -40,7 +254,7 @@ pub(super) fn copy(repo: &str, gated: &Path, organism: &Path) -> Result<(), Fail
         .env_remove("REDLATCH_CONFIG")
         .arg("--dir")
         .arg(organism)
-        .args(["gate", "install", "--repo", &gated]);
+        .args(["gate", "install", "--repo", gated]);
     let failed =
         |what: String| Failure::new(ExitCode::Error, format!("cannot install the gate: {what}"));
     let output = install
