@@ -120,7 +120,7 @@ impl Cache {
         let is_current = snapshot.commit() == plan.commit
             && snapshot.patterns() == plan.paths.patterns()
             && snapshot.has_providers_of(plan.extractor)
-            && (repository.is_shallow() || !snapshot.is_shallow());
+            && (repository.is_shallow() || !snapshot.is_shallow() || repository.is_treeless());
         is_current.then_some(Cached {
             snapshot,
             generation,

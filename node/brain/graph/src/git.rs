@@ -159,6 +159,17 @@ impl Repository {
         self.is_shallow
     }
 
+    /// Whether this is a partial clone that leaves out the trees of older commits.
+    pub(crate) fn is_treeless(&self) -> bool {
+        let filters = [
+            "config",
+            "--get-regexp",
+            r"^remote\..*\.partialclonefilter$",
+            "tree:",
+        ];
+        self.run(&filters, &[]).is_ok()
+    }
+
     /// A git command for this repository. It runs no hook, and fetches nothing.
     pub fn git(&self) -> Command {
         let mut git = command();

@@ -181,12 +181,17 @@ impl View<'_> {
             });
         }
         if self.snapshot.is_shallow() {
-            let text =
-                "the clone is shallow, so history counts for less: run `git fetch --unshallow`"
-                    .to_owned();
+            let text = match self.repository.is_treeless() {
+                true => {
+                    "the clone lacks old trees, so history counts for less: clone with `--filter=blob:none`"
+                }
+                false => {
+                    "the clone is shallow, so history counts for less: run `git fetch --unshallow`"
+                }
+            };
             limits.push(Limit {
                 kind: LimitKind::ShallowHistory,
-                text,
+                text: text.to_owned(),
             });
         }
         Answer {

@@ -135,10 +135,18 @@ pub(super) fn read(
         .filter(|it| it.parents.len() == 1)
         .filter(is_unknown)
         .collect();
+    let mut lacks_trees = false;
     // In parts, so that many large commits are never in memory at once.
     for part in unknown.chunks(COMMITS / 4) {
         let pairs: Vec<_> = part.iter().map(|it| (it.parents[0], it.id)).collect();
-        for (listed, mut differences) in part.iter().zip(repository.differences(&pairs)?) {
+        let all = match repository.differences(&pairs) {
+            Err(Error::Git { .. }) if repository.is_treeless() => {
+                lacks_trees = true;
+                break;
+            }
+            all => all?,
+        };
+        for (listed, mut differences) in part.iter().zip(all) {
             differences.retain(|it| plan.paths.permits(&it.path));
             known.insert(listed.id, commit(listed, &differences));
         }
@@ -147,13 +155,17 @@ pub(super) fn read(
         known
             .remove(&it.id)
             .filter(|_| it.parents.len() == 1)
-            .unwrap_or_else(|| commit(it, &[]))
+            .unwrap_or_else(|| Commit {
+                has_one_parent: false,
+                ..commit(it, &[])
+            })
     });
     let commits: Vec<Commit> = newer.chain(older).take(COMMITS).collect();
     Ok(History {
         changes: Page::of(&changes(&commits, files)),
         commits: Page::of(&commits),
-        is_shallow: repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty()),
+        is_shallow: lacks_trees
+            || repository.is_shallow() && listed.iter().any(|it| it.parents.is_empty()),
     })
 }
 

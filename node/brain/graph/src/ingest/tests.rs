@@ -347,6 +347,27 @@ fn a_shallow_clone_is_a_limit_until_it_has_its_history() {
 }
 
 #[test]
+fn a_clone_without_old_trees_is_a_limit_and_no_error() {
+    let (project, folder) = (Project::new(), tempfile::tempdir().unwrap());
+    (0..3).for_each(|it| project.commit("Change", &[("a.py", &format!("x = {it}"))]));
+    git(
+        project.path(),
+        &["config", "uploadpack.allowFilter", "true"],
+    );
+    let source = format!("file://{}", project.path().display());
+    git(
+        folder.path(),
+        &["clone", "--quiet", "--filter=tree:0", &source, "."],
+    );
+    let (cache, paths) = (Cache::new(&folder.path().join("brain")), Paths::all());
+    let cached = cache.get(
+        &Repository::open(folder.path()).unwrap(),
+        &project.plan(&paths),
+    );
+    assert!(cached.unwrap().snapshot.is_shallow());
+}
+
+#[test]
 fn progress_counts_the_files_and_can_cancel() {
     let (project, paths) = (Project::new(), Paths::all());
     project.commit("Begin", &[("a.py", ""), ("b.py", "")]);
