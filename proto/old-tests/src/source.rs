@@ -5,6 +5,9 @@ use std::collections::BTreeSet;
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
 use crate::syntax::{BLOCK, Node, flat, is_among, parse, statements, tokens};
 
+/// What unittest and pytest call or read by its name.
+const PYTHON_HOOKS: &str = "pytestmark load_tests run fail failureException setUp setUpClass setUpModule setUpTestData \
+    asyncSetUp setup setup_method setup_function setup_class setup_module";
 /// Functions of JavaScript that group tests.
 const SUITES: &str = "describe suite context";
 
@@ -366,22 +369,7 @@ impl Comparison {
                 );
                 is_among(first, "func type var const") || first.starts_with("//go:embed")
             }
-            Java => {
-                let is_hook = |it: &[Node]| {
-                    is_among(it[0].text, "@ .")
-                        && [
-                            "Before",
-                            "Rule",
-                            "ClassRule",
-                            "RegisterExtension",
-                            "ExtendWith",
-                            "Override",
-                        ]
-                        .iter()
-                        .any(|hook| it[1].text.starts_with(hook))
-                };
-                name.is_some() && !nodes.windows(2).any(is_hook) && !all.contains(&"\\")
-            }
+            Java => name.is_some() && !has_java_hook(nodes) && !all.contains(&"\\"),
         };
         let is_harmless = is_harmless
             && !names.iter().any(|it| self.is_hook(it))
@@ -398,10 +386,7 @@ impl Comparison {
                 ["__", "pytest_", "collect_ignore", "_call"]
                     .iter()
                     .any(|it| name.starts_with(it))
-                    || is_among(
-                        name,
-                        "pytestmark load_tests run fail failureException setUp setUpClass setUpModule setUpTestData asyncSetUp setup setup_method setup_function setup_class setup_module",
-                    )
+                    || is_among(name, PYTHON_HOOKS)
             }
             Go => is_among(name, "init SetupSuite SetupTest BeforeTest"),
             Java => is_among(name, "setUp suite run runTest runBare"),
@@ -462,6 +447,13 @@ fn is_test_call(nodes: &[Node<'_>]) -> bool {
     is_among(nodes[0].text, "assert expect")
         || words.all(|it| is_among(it.text, known) || is_among(it.text, SUITES))
             && (has_title || nodes.iter().all(|it| it.text != "skip"))
+}
+
+/// Whether an annotation makes a member of a Java class run around its tests, or replace an inherited one.
+fn has_java_hook(nodes: &[Node<'_>]) -> bool {
+    let hooks = || "Before Rule ClassRule RegisterExtension ExtendWith Override".split(' ');
+    let mut annotations = nodes.windows(2).filter(|it| is_among(it[0].text, "@ ."));
+    annotations.any(|it| hooks().any(|hook| it[1].text.starts_with(hook)))
 }
 
 /// Whether a statement of Python can skip or patch tests while its module is imported.

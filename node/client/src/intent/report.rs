@@ -302,6 +302,14 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
     let progress = &facts.progress;
     let earlier = facts.intent.declined_optional.iter();
     let earlier = earlier.map(|it| format!("persons decide: {it}"));
+    let weakened = facts
+        .intent
+        .weakened_checks
+        .iter()
+        .flat_map(|(name, tests)| {
+            let reasons = tests.reasons().into_iter();
+            reasons.map(move |it| format!("persons decide: check {name}: {it}"))
+        });
     let reported = Decision {
         decided_by: facts.intent.required_authority_variant.to_string(),
         proven: false,
@@ -314,7 +322,10 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         approvers: Vec::new(),
         clauses: Vec::new(),
         refusal: refusal.map(|it| it.code().to_owned()),
-        notes: earlier.chain(progress.notes.clone()).collect(),
+        notes: earlier
+            .chain(weakened)
+            .chain(progress.notes.clone())
+            .collect(),
     };
     match decided {
         Some((proven, body)) => decision_of_leaf(body, proven, &progress.votes, reported),

@@ -25,7 +25,10 @@ const FAILURE_STARTS: [&str; 11] = [
 /// How cargo, Gradle and Maven end that line.
 const FAILURE_ENDS: [&str; 3] = [" FAILED", "<<< FAILURE!", "<<< ERROR!"];
 
-/// What has become of the base's tests, and the log of their run. `None` unless a changed path is a test path.
+/// What has become of the base's tests, and the log of their run.
+type Judged = (Box<OldTestsV1>, Option<Vec<u8>>);
+
+/// Compares and runs the base's tests. `None` unless a changed path is a test path.
 ///
 /// # Errors
 /// [`Failure`] if the sandbox does not work.
@@ -34,7 +37,7 @@ pub(super) async fn judge(
     check: &CheckV1,
     (base, changed): (&Bytes, &[String]),
     cache: Cache,
-) -> Result<Option<(Box<OldTestsV1>, Option<Vec<u8>>)>, Failure> {
+) -> Result<Option<Judged>, Failure> {
     let Some(paths_digest) = check.changed_tests(changed) else {
         return Ok(None);
     };

@@ -48,6 +48,28 @@ impl Run {
             .is_ok()
     }
 
+    /// The second run of the check, if there was one.
+    fn old_tests_line(&self, land: &LandPayload) -> Option<Markup> {
+        let checked = self
+            .receipt
+            .check_optional
+            .as_ref()
+            .filter(|_| self.runner.is_some())?;
+        let tests = checked.old_tests_optional.as_ref()?;
+        let word = if tests.failure_optional.is_some() {
+            "failed"
+        } else {
+            "passed"
+        };
+        let summary = html! { (state(word)) " " strong { (plain(&self.receipt.gate_id)) } " with the base's test files" };
+        Some(change::log(
+            &land.resource.repository,
+            &hex::encode(&land.new.0),
+            &tests.log_digest_optional?,
+            summary,
+        ))
+    }
+
     fn line(&self, land: &LandPayload) -> Markup {
         let (receipt, found) = (&self.receipt, &self.receipt.verdict_and_findings);
         let summary = html! {
@@ -135,7 +157,12 @@ fn of_files(
         .redefined_checks
         .iter()
         .map(|it| html! { "The check " strong { (plain(it)) } " ran as this change defines it." });
-    let mut concerns = Vec::from_iter(waived.chain(redefined));
+    let weakened = intent.weakened_checks.iter().map(|(name, tests)| html! {
+        "This change weakens the tests of the check " strong { (plain(name)) } "."
+        @if let Some(it) = &tests.change_optional { " " (quoted(it.as_str())) }
+        @if let Some(it) = &tests.failure_optional { " It fails the base's tests: " (quoted(it.as_str())) }
+    });
+    let mut concerns = Vec::from_iter(waived.chain(redefined).chain(weakened));
     if let Some(earlier) = &intent.declined_optional {
         concerns.push(html! { "Declined before: " (plain(earlier)) "." });
     }
@@ -151,7 +178,7 @@ fn of_files(
     }
     let checks = html! {
         div #checks {
-            @for it in bound.iter().chain(others.iter().filter(|it| !it.has_passed())) { (it.line(land)) }
+            @for it in bound.iter().chain(others.iter().filter(|it| !it.has_passed())) { (it.line(land)) @if let Some(line) = it.old_tests_line(land) { (line) } }
             @for it in &intent.waived_checks { div { (badge(Tone::Bad, "waived")) " " strong { (plain(it)) } } }
             @for digest in intent.evidence.iter().filter(|digest| bound.iter().all(|it| it.digest != **digest)) {
                 div.quiet { "Evidence " (short_id(digest)) " is no runner's receipt for this commit, or the repository no longer has it." }
@@ -169,6 +196,7 @@ fn of_files(
 #[cfg(test)]
 mod tests {
     use redlatch_kit::{AGENT, MAIN, RUNNER, World, gate_receipt};
+    use redlatch_types::records::{CheckedV1, OldTestsV1, TestFinding};
 
     use super::*;
 
@@ -193,5 +221,41 @@ mod tests {
                 (counts, counts)
             );
         }
+    }
+
+    #[test]
+    fn names_the_weakened_test_and_offers_the_log_of_the_old_tests() {
+        let mut world = World::with_missions();
+        let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap())
+            .unwrap();
+        let (digest, log) = (world.freeze_landing(MAIN, 0, 1), Digest::of(b"log"));
+        let tests = OldTestsV1 {
+            paths_digest: Digest::ZERO,
+            log_digest_optional: Some(log),
+            failure_optional: Some(TestFinding::lossy("test_adds")),
+            change_optional: Some(TestFinding::lossy("test_sums")),
+        };
+        let checked = CheckedV1 {
+            definition_digest: Digest::ZERO,
+            base_commit: redlatch_types::Bytes::default(),
+            is_redefined: false,
+            request_id: redlatch_types::EventId(Digest::ZERO),
+            blocks: Vec::new(),
+            old_tests_optional: Some(Box::new(tests.clone())),
+        };
+        let file =
+            gate_receipt(&world, 1, |it| it.check_optional = Some(checked), RUNNER).to_canonical();
+        let intent = SovereignActionIntentV1 {
+            evidence: vec![Digest::of(&file)],
+            weakened_checks: vec![("unit".parse().unwrap(), tests)],
+            ..world.intent(digest)
+        };
+        let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
+        assert!(
+            ["test_adds", "test_sums"]
+                .iter()
+                .all(|it| shown.concerns[0].0.contains(it))
+        );
+        assert!(shown.checks.unwrap().0.contains(&log.to_string()));
     }
 }
