@@ -202,7 +202,7 @@ fn the_index_leads_to_every_page() {
 fn a_newcomer_reads_at_most_3000_words_before_the_first_landing() {
     let [readme, landing] = FIRST_PAGES.map(|path| read(path).expect("the page exists"));
     assert!(readme.contains(&format!("]({})", FIRST_PAGES[1])));
-    assert!(landing.contains("\nredlatch land "));
+    assert!(landing.contains("\nredlatch land\n"));
     let words = readme.split_whitespace().count() + landing.split_whitespace().count();
     assert!(words <= FIRST_WORDS_MAX, "{FIRST_PAGES:?}: {words} words");
 }

@@ -303,20 +303,9 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
                 .grow(is_new, &crew, &mut processes, operator)
                 .await?;
         }
-        if let Some(actions) = &actions {
-            add_effector(folder, actions).await?;
-        }
-        if arguments.brain {
-            brain::add(folder, operator).await?;
-        }
-        processes.extend(start_kinds(folder, &[RELAY, EFFECTOR, BRAIN])?);
-        if let Some(process) = processes
-            .iter_mut()
-            .find(|it| arguments.brain && it.role == BRAIN.role)
-        {
-            process.until_ready(ready).await?;
-            brain::announce(folder, process)?;
-        }
+        arguments
+            .add_services(actions.as_deref(), &mut processes, operator)
+            .await?;
         let tried = world::timeout(TRIAL_WAIT, &mut trying).await.ok();
         if tried.is_none() {
             output::note("the trial goes on; its result follows here and in redlatch status");
@@ -330,14 +319,7 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     };
     let mut all_ended = false;
     if let Ok(Some(tried)) = started {
-        let trials = async {
-            let verdict = match tried {
-                Some(verdict) => verdict,
-                None => trying.await,
-            };
-            trial::retry_failed(folder, operator, verdict).await;
-            std::future::pending().await
-        };
+        let trials = trial::finish(folder, operator, tried, trying);
         all_ended = futures::future::select(pin!(watch(&mut processes)), pin!(trials))
             .await
             .factor_first()
@@ -368,6 +350,33 @@ impl DevArguments {
             grow::check_shape(folder, &self.shape, operator)?;
         }
         Ok(is_new)
+    }
+
+    /// Admits the effector and the brain that the options ask for. Starts them and the relay.
+    async fn add_services(
+        &self,
+        actions: Option<&Path>,
+        processes: &mut Vec<Process>,
+        operator: &Common,
+    ) -> Result<(), Failure> {
+        let folder = &self.folder;
+        if let Some(actions) = actions {
+            add_effector(folder, actions).await?;
+        }
+        if self.brain {
+            brain::add(folder, operator).await?;
+        }
+        processes.extend(start_kinds(folder, &[RELAY, EFFECTOR, BRAIN])?);
+        if let Some(process) = processes
+            .iter_mut()
+            .find(|it| self.brain && it.role == BRAIN.role)
+        {
+            process
+                .until_ready(Duration::from_secs(self.ready_within))
+                .await?;
+            brain::announce(folder, process)?;
+        }
+        Ok(())
     }
 
     /// Applies the options to a running organism with a runner, and says what its check is.

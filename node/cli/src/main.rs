@@ -293,7 +293,11 @@ fn main() -> ExitCode {
         return exit::Failure::from(error).report();
     }
     let arguments = arguments();
-    let common = arguments.common.clone();
+    let mut common = arguments.common.clone();
+    // `dev` has a folder of its own, and its failures need no hint how to start it.
+    common
+        .dir
+        .take_if(|_| matches!(arguments.command, Command::Dev(_)));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();

@@ -1,5 +1,7 @@
 //! Shows the named checks of a commit, and reads their logs.
 
+pub(crate) mod cause;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

@@ -32,6 +32,7 @@ use std::path::Path;
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::decide::names_every_ground;
+use redlatch_journal::summary::TrialVerdict;
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file;
 use redlatch_link::nodes::CallError;
@@ -58,7 +59,7 @@ use crate::follow_up::{Answered, FollowUp};
 use crate::in_force::InForce;
 use crate::intent::watch::Watch;
 use crate::progress::Reporter;
-use crate::trial::TrialVerdict;
+
 use crate::{deciders, intent};
 
 pub use block::Block;

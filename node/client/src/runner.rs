@@ -23,7 +23,6 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
 
-pub(crate) use base::BASE_FAILS;
 pub use base::RecentResults;
 pub use measure::Measurer;
 pub use redlatch_journal::evidence::EvidenceJob;

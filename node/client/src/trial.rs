@@ -2,17 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, Text, path_matcher};
+use redlatch_types::records::{
+    CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, Text, path_matcher,
+};
 use redlatch_types::{Bytes, Digest};
 use serde::{Deserialize, Serialize};
 
 use crate::attest::isolated::Workspace;
 use crate::attest::setup::SETUP_FAILED;
 use crate::attest::{Attest, Cache, Sandbox};
+use crate::checks::cause::likely_cause;
 use crate::checks::log_end;
 use crate::failure::{Failure, usage};
 use crate::git::{Git, ObjectId};
-use crate::propose::Check;
 
 pub use redlatch_journal::summary::TrialVerdict;
 
@@ -30,64 +32,13 @@ const SOURCE_ENDINGS: [&str; 30] = [
 /// Not valid in any of these languages.
 const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
 
-/// Texts in a log, in lower case, and what they usually mean. The first match counts.
-const CAUSES: [(&[&str], &str); 7] = [
-    (
-        &["the setup has no network"],
-        "the runner gives the setup no network: its operator can set `sandbox.setup_network`",
-    ),
-    (
-        &[
-            "no space left on device",
-            "bytes of memory",
-            "file size limit",
-        ],
-        "the check needs more room than `[sandbox]` in runner.toml allows",
-    ),
-    (
-        &["git-lfs.github.com/spec"],
-        "the check reads the pointer of a Git LFS file: ask for its content with --lfs",
-    ),
-    (
-        &[
-            "could not resolve host",
-            "name resolution",
-            "network is unreachable",
-            "eai_again",
-            "enotfound",
-            "unknownhost",
-            "unknown host",
-            "dial tcp",
-            "offline mode",
-            "dns error",
-        ],
-        "a download has failed, and only the setup has the network: install the dependencies with --setup, or allow the check --network",
-    ),
-    (
-        &[
-            "no module named",
-            "cannot find module",
-            "cannot find package",
-            "no matching package",
-            "missing go.sum entry",
-        ],
-        "a dependency is missing, because ignored folders such as node_modules and .venv are no part of the commit: install it with --setup, such as \"npm ci\"",
-    ),
-    (
-        &[": not found", "command not found"],
-        "a program is missing in the sandbox: install it with --setup, or have it in PATH when redlatch dev starts",
-    ),
-    (
-        &["read-only file system"],
-        "the check writes outside its checkout, its home folder and /tmp",
-    ),
-];
-
 /// What `redlatch-runner` needs for a trial.
 #[derive(Serialize, Deserialize)]
 pub struct Request<S> {
-    /// The check, with all its paths.
-    pub check: Check,
+    /// The canonical bytes of the check.
+    pub check: Vec<u8>,
+    /// The canonical bytes of the repository's protection, which says what tags a checkout gets.
+    pub protection: Vec<u8>,
     /// Path or URL of the repository.
     pub repo: String,
     /// The section `[sandbox]` of a runner.
@@ -124,21 +75,17 @@ impl Trial {
     }
 }
 
-/// What a log says about the environment of a failed check, with the remedy.
-pub(crate) fn likely_cause(log: &[u8]) -> Option<&'static str> {
-    let log = String::from_utf8_lossy(log).to_lowercase();
-    let found = CAUSES
-        .iter()
-        .find(|(texts, _)| texts.iter().any(|it| log.contains(it)));
-    found.map(|(_, cause)| *cause)
-}
-
 /// Runs a check on the default branch of a repository, and on a copy with broken sources. The sandbox must be the trial's own,
 /// because the branch fills its cache.
 ///
 /// # Errors
 /// [`Failure`] if the repository does not answer, or if the sandbox does not work.
-pub async fn run(check: &CheckV1, repo: &str, sandbox: &dyn Sandbox) -> Result<Trial, Failure> {
+pub async fn run(
+    check: &CheckV1,
+    protection: ProtectionV1,
+    repo: &str,
+    sandbox: &dyn Sandbox,
+) -> Result<Trial, Failure> {
     let (branch, id) = crate::clone::default_branch(&Git::in_folder(Path::new(".")), repo)?
         .ok_or_else(|| usage(&format!("{repo} has no default branch")))?;
     let (branch, id) = (branch.trim_start_matches("refs/heads/"), hex::encode(id));
@@ -152,6 +99,7 @@ pub async fn run(check: &CheckV1, repo: &str, sandbox: &dyn Sandbox) -> Result<T
     );
     let mut workspace = Workspace::fetch(sandbox, &attest)?;
     workspace.terms = check.terms.clone();
+    workspace.protection = Some(protection);
     workspace.setup_cache = Some((Digest::ZERO, Bytes(workspace.commit().bytes().to_vec())));
     let head = format!("{branch} ({id:.12})");
     let result = |verdict, text: String| Trial {
@@ -271,28 +219,4 @@ async fn broken_copy(
         &tree,
     ])?;
     Ok(Some(git.resolve(&commit, git.format()?)?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_the_likely_cause_of_a_failure() {
-        for (log, remedy) in [
-            ("ModuleNotFoundError: No module named 'six'", "a dependency"),
-            ("/bin/sh: 1: jest: not found", "a program"),
-            ("npm error code EAI_AGAIN", "--network"),
-            (
-                "EAI_AGAIN\nredlatch: the setup has no network",
-                "setup_network",
-            ),
-        ] {
-            assert!(
-                likely_cause(log.as_bytes()).is_some_and(|it| it.contains(remedy)),
-                "{log}"
-            );
-        }
-        assert_eq!(likely_cause(b"AssertionError: 2 != 3"), None);
-    }
 }

@@ -8,6 +8,8 @@ use redlatch_link::exit::{ExitCode, Failure};
 use redlatch_link::file;
 use redlatch_runner::config::SandboxConfig;
 use redlatch_runner::sandbox::{Bubblewrap, Isolation};
+use redlatch_types::Canonical;
+use redlatch_types::records::{CheckV1, ProtectionV1};
 
 use crate::shell::of_client;
 
@@ -19,7 +21,8 @@ fn failed(error: impl ToString) -> Failure {
 pub(super) fn run(request: &Path) -> Result<(), Failure> {
     let request: Request<SandboxConfig> =
         serde_json::from_slice(&file::read_file(request)?).map_err(failed)?;
-    let check = request.check.record().map_err(failed)?;
+    let check = CheckV1::from_canonical(&request.check).map_err(failed)?;
+    let protection = ProtectionV1::from_canonical(&request.protection).map_err(failed)?;
     let isolation = Isolation::find(&request.sandbox, &[&request.folder])?;
     let sandbox = Bubblewrap::new(request.sandbox, isolation, &request.folder)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -27,7 +30,7 @@ pub(super) fn run(request: &Path) -> Result<(), Failure> {
         .build()
         .map_err(failed)?;
     let trial = runtime
-        .block_on(trial::run(&check, &request.repo, &sandbox))
+        .block_on(trial::run(&check, protection, &request.repo, &sandbox))
         .map_err(of_client)?;
     std::io::stdout()
         .write_all(&serde_json::to_vec(&trial).map_err(failed)?)

@@ -162,7 +162,7 @@ impl Common {
             hint,
             ..failure.clone()
         };
-        // Without `--dir` this is perhaps the failure of `redlatch dev` itself.
+
         match (failure.code == ExitCode::Unavailable && self.dir.is_some())
             .then(|| self.client("operator"))
         {

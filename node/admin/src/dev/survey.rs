@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use redlatch_client::environment;
-use redlatch_client::git::Git;
+use redlatch_client::git::{Git, USUAL_DEFAULTS};
 use redlatch_terminal::output;
 
 use super::ecosystem::{Commands, Files, Names};
@@ -55,16 +55,16 @@ impl Survey {
         let tracked = git
             .line(&["symbolic-ref", "refs/remotes/origin/HEAD"])
             .unwrap_or_default();
+        let usual = USUAL_DEFAULTS.map(|it| format!("refs/heads/{it}"));
         let branches = [
-            &tracked.replacen("remotes/origin", "heads", 1),
-            &tracked,
-            "refs/heads/main",
-            "refs/heads/master",
-            "HEAD",
-        ];
+            &[tracked.replacen("remotes/origin", "heads", 1), tracked][..],
+            &usual,
+            &["HEAD".to_owned()],
+        ]
+        .concat();
         let listed = branches.iter().find_map(|it| {
             Some((
-                *it,
+                it.as_str(),
                 git.run(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", it])
                     .ok()?,
             ))

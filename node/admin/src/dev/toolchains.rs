@@ -98,28 +98,9 @@ impl Host<'_> {
         );
         let mut found = Vec::from_iter(outside.iter().flat_map(|it| installation(it, &home)));
         let linked = Vec::from_iter(outside.iter().flat_map(|it| link_targets(it, &home)));
-        for (name, default) in ROOTS {
-            let folder = (self.variables)(name)
-                .map(PathBuf::from)
-                .or(default.map(|it| home.join(it)));
-            if let Some(folder) = folder.filter(|it| it.is_dir()) {
-                set(name, &folder);
-                found.push(folder);
-            }
-        }
-        // A value with a login stays outside, because candidates read the variables.
-        for (name, value) in NETWORK_VARIABLES
-            .iter()
-            .filter_map(|it| Some((it, (self.variables)(it).filter(|it| !it.contains('@'))?)))
-        {
+        for (name, value, needed) in self.passed_variables() {
             set(name, &value);
-            found.extend(Some(PathBuf::from(value)).filter(|it| {
-                it.is_absolute() && it.is_file() && !it.starts_with("/etc/ssl/certs")
-            }));
-        }
-        if !site_packages(&home.join(".local")).is_empty() {
-            set("PYTHONUSERBASE", &home.join(".local"));
-            found.push(home.join(".local/lib"));
+            found.extend(needed);
         }
         let cargo = (self.variables)("CARGO_HOME").map_or(home.join(".cargo"), PathBuf::from);
         let is_offline = !network && setup.is_empty();
@@ -134,10 +115,7 @@ impl Host<'_> {
         }
         let mut hidden = self.installed_copies(&found, &linked);
         // Without a setup, nothing installs the commit's packages.
-        if setup.is_empty()
-            && !self.names.modules.is_empty()
-            && (self.names.has_src || !hidden.is_empty())
-        {
+        if setup.is_empty() && !self.names.modules.is_empty() {
             set(
                 "PYTHONPATH",
                 &if self.names.has_src {
@@ -164,6 +142,29 @@ impl Host<'_> {
             cache: is_cargo || network,
             environment,
         }
+    }
+
+    /// The variables of the user that a check gets, each with its value and the path that it needs.
+    fn passed_variables(&self) -> Vec<(&'static str, PathBuf, Option<PathBuf>)> {
+        let (home, value) = (self.home(), |name| {
+            (self.variables)(name).map(PathBuf::from)
+        });
+        let roots = ROOTS.into_iter().filter_map(|(name, default)| {
+            let folder = value(name)
+                .or(default.map(|it| home.join(it)))
+                .filter(|it| it.is_dir())?;
+            Some((name, folder.clone(), Some(folder)))
+        });
+        // A value with a login stays outside, because candidates read the variables.
+        let of_network = NETWORK_VARIABLES.into_iter().filter_map(|name| {
+            let value = value(name).filter(|it| !it.to_string_lossy().contains('@'))?;
+            let is_own_file =
+                value.is_absolute() && value.is_file() && !value.starts_with("/etc/ssl/certs");
+            Some((name, value.clone(), is_own_file.then_some(value)))
+        });
+        let user = Some(home.join(".local")).filter(|it| !site_packages(it).is_empty());
+        let of_pip = user.map(|it| ("PYTHONUSERBASE", it.clone(), Some(it.join("lib"))));
+        roots.chain(of_network).chain(of_pip).collect()
     }
 
     /// The copies of the project among these installations, and among those that programs link to.

@@ -12,6 +12,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, FileError};
 use redlatch_link::world;
 use redlatch_terminal::{Common, output};
+use redlatch_types::Canonical;
 use redlatch_types::records::CheckV1;
 use toml::Table;
 
@@ -60,7 +61,11 @@ pub async fn try_check(
         }
     };
     let request = Request {
-        check: Check::of(check),
+        check: check.to_canonical(),
+        protection: rules
+            .constitution
+            .protection_of(&check.repository)
+            .to_canonical(),
         repo: known.unwrap_or(".").to_owned(),
         sandbox,
         folder: work.path().to_owned(),
@@ -165,12 +170,18 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     Some(trial.verdict)
 }
 
-/// Tries the check again after each move of the default branch, until the head passes it.
-pub(super) async fn retry_failed(
+/// Waits for the trial, unless it `has_ended`. Then tries the check again after each move of the default branch, until the
+/// head passes it. Never returns.
+pub(super) async fn finish<T>(
     folder: &Path,
     operator: &Common,
-    mut verdict: Option<TrialVerdict>,
-) {
+    has_ended: Option<Option<TrialVerdict>>,
+    trial: impl Future<Output = Option<TrialVerdict>>,
+) -> T {
+    let mut verdict = match has_ended {
+        Some(verdict) => verdict,
+        None => trial.await,
+    };
     let head = || {
         let client = operator.client("operator").ok()?;
         let address = client
@@ -188,4 +199,5 @@ pub(super) async fn retry_failed(
         }
         verdict = try_own_check(folder, operator).await;
     }
+    std::future::pending().await
 }

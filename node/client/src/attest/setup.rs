@@ -68,6 +68,9 @@ impl SetupEnd {
         let text = match self {
             SetupEnd::Cached => "setup from the cache".to_owned(),
             SetupEnd::Ran => "own setup".to_owned(),
+            SetupEnd::Read(path) if path.starts_with(".git/") => {
+                "own setup, as in every run, because it reads the history of git".to_owned()
+            }
             SetupEnd::Read(path) => format!(
                 "own setup, as in every run, because it reads {}, which is no dependency path",
                 String::from_iter(path.chars().take(PATH_CHARS_MAX))

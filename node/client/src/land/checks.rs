@@ -14,6 +14,7 @@ use redlatch_types::{Bytes, Digest, Name, Refusal};
 
 use super::Plan;
 use super::evidence::Evidence;
+use crate::checks::cause::{BASE_FAILS, likely_cause};
 use crate::checks::{log_end, read_log, receipt_in};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
@@ -21,7 +22,6 @@ use crate::failure::{Failure, refused, usage};
 use crate::in_force::InForce;
 use crate::intent::cause::{BRANCH_MOVED, Cause, STOPPED};
 use crate::progress::Progress;
-use crate::trial::likely_cause;
 
 /// Pause between two questions about the checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -275,7 +275,7 @@ impl<'a> Collector<'a> {
                 sentences.join("; ")
             );
             if job.state != "passed" {
-                let base_fails = sentences.contains(&crate::runner::BASE_FAILS);
+                let base_fails = sentences.contains(&BASE_FAILS);
                 let failure = self
                     .failed(check, &result, &found.log_digest, base_fails)
                     .await;

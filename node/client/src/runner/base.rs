@@ -10,11 +10,10 @@ use redlatch_types::{Bytes, Digest};
 
 use crate::attest::Cache;
 use crate::attest::isolated::Workspace;
+use crate::checks::cause::BASE_FAILS;
 use crate::failure::Failure;
 use crate::git::ObjectId;
 
-/// The finding of a failed check whose base fails too.
-pub(crate) const BASE_FAILS: &str = "its base fails too";
 const BASE_PASSES: &str = "its base passes";
 /// How long a pass counts. After that a new dependency or the date may have broken the same commit.
 const AGE_MAX: Duration = Duration::from_secs(60 * 60);

@@ -135,18 +135,14 @@ impl Launch {
             for folder in parent.ancestors().take(if is_isolated { 0 } else { 2 }) {
                 fs::set_permissions(folder, Permissions::from_mode(0o711))?;
             }
-            let mut chown = Command::new("chown");
-            chown
-                .args(["-R", "-h", &format!("{user}:{user}")])
-                .args([tree, own.path()])
-                .args(next)
-                .args(output)
-                .args(files);
-            chown
-                .status()?
-                .success()
-                .then_some(())
-                .ok_or_else(|| io::Error::other("cannot give the checkout to another account"))?;
+            give_to(
+                user,
+                [tree, own.path()]
+                    .into_iter()
+                    .chain(next)
+                    .chain(output)
+                    .chain(files),
+            )?;
         }
         let mut launch = Launch {
             words: Vec::new(),
@@ -363,6 +359,17 @@ impl Launch {
         }
         Ok(())
     }
+}
+
+fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<()> {
+    let status = Command::new("chown")
+        .args(["-R", "-h", &format!("{user}:{user}")])
+        .args(paths)
+        .status()?;
+    status
+        .success()
+        .then_some(())
+        .ok_or_else(|| io::Error::other("cannot give the checkout to another account"))
 }
 
 /// A program of the system. The variables of a command do not choose it.

@@ -1,0 +1,94 @@
+//! Tells from the log of a failed check what its environment lacks.
+
+/// The finding of a failed check whose base fails too.
+pub(crate) const BASE_FAILS: &str = "its base fails too";
+
+/// Texts in a log, in lower case, and what they usually mean. The first match counts.
+const CAUSES: [(&[&str], &str); 8] = [
+    (
+        &["the setup has no network"],
+        "the runner gives the setup no network: its operator can set `sandbox.setup_network`",
+    ),
+    (
+        &[
+            "no space left on device",
+            "bytes of memory",
+            "file size limit",
+        ],
+        "the check needs more room than `[sandbox]` in runner.toml allows",
+    ),
+    (
+        &["git-lfs.github.com/spec"],
+        "the check reads the pointer of a Git LFS file: ask for its content with --lfs",
+    ),
+    (
+        &[
+            "could not resolve host",
+            "name resolution",
+            "network is unreachable",
+            "eai_again",
+            "enotfound",
+            "unknownhost",
+            "unknown host",
+            "dial tcp",
+            "offline mode",
+            "dns error",
+        ],
+        "a download has failed, and only the setup has the network: install the dependencies with --setup, or allow the check --network",
+    ),
+    (
+        &[
+            "no module named",
+            "cannot find module",
+            "cannot find package",
+            "no matching package",
+            "missing go.sum entry",
+        ],
+        "a dependency is missing, because ignored folders such as node_modules and .venv are no part of the commit: install it with --setup, such as \"npm ci\"",
+    ),
+    (
+        &[": not found", "command not found"],
+        "a program is missing in the sandbox: install it with --setup, or have it in PATH when redlatch dev starts",
+    ),
+    (
+        &["externally-managed-environment"],
+        "pip needs a virtual environment: begin the setup with python3 -m venv .venv &&",
+    ),
+    (
+        &["read-only file system"],
+        "the check writes outside its checkout, its home folder and /tmp; pip needs python3 -m venv .venv in the setup",
+    ),
+];
+
+/// What a log says about the environment of a failed check, with the remedy.
+pub(crate) fn likely_cause(log: &[u8]) -> Option<&'static str> {
+    let log = String::from_utf8_lossy(log).to_lowercase();
+    let found = CAUSES
+        .iter()
+        .find(|(texts, _)| texts.iter().any(|it| log.contains(it)));
+    found.map(|(_, cause)| *cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_the_likely_cause_of_a_failure() {
+        for (log, remedy) in [
+            ("ModuleNotFoundError: No module named 'six'", "a dependency"),
+            ("/bin/sh: 1: jest: not found", "a program"),
+            ("npm error code EAI_AGAIN", "--network"),
+            (
+                "EAI_AGAIN\nredlatch: the setup has no network",
+                "setup_network",
+            ),
+        ] {
+            assert!(
+                likely_cause(log.as_bytes()).is_some_and(|it| it.contains(remedy)),
+                "{log}"
+            );
+        }
+        assert_eq!(likely_cause(b"AssertionError: 2 != 3"), None);
+    }
+}
