@@ -5,6 +5,8 @@
 //!   URL, ref, file ─▶ read ─▶ readback ──────────────────────────────────────────────────────┴─▶ journal compares
 //! ```
 
+mod ancestry;
+
 use std::path::PathBuf;
 
 use redlatch_link::world;
@@ -251,6 +253,10 @@ impl Verification<'_> {
             repo,
             client.reporter(),
         )?;
+        // A commit that contains the mission's landing is of its repository.
+        if self.landed().is_none() {
+            ancestry::check(client, &contract.place, repo, &commit).await?;
+        }
         let default_log = || PathBuf::from(format!("mission-{}.log", arguments.mission.id()));
         let log = arguments.log.clone().unwrap_or_else(default_log);
         if !facts.summary.has_slot || current_branch(facts).is_some() {
@@ -314,7 +320,16 @@ impl Verification<'_> {
             .checks
             .iter()
             .any(|it| it.repository == *place && it.terms.needs_lfs);
-        let (mut receipt, log) = workspace.run(self.landed(), None, Cache::None).await?;
+        let obstacle = match self.landed() {
+            Some(_) => None,
+            None => ancestry::objection(
+                workspace.folder.path(),
+                &commit,
+                repo,
+                &rules.protection_of(place),
+            )?,
+        };
+        let (mut receipt, log) = workspace.run(self.landed(), obstacle, Cache::None).await?;
         workspace.push(&log, None, (&self.signer, client.rosters().scope()))?;
         let found = &mut receipt.verdict_and_findings;
         found.findings.push(Text::lossy(&format!(
