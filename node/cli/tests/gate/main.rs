@@ -13,6 +13,7 @@
 mod attest;
 mod bench;
 mod cluster;
+mod contents;
 mod guarded;
 mod hold_line;
 mod hosts;
