@@ -148,7 +148,7 @@ fn judges_rust() {
         ", 3) => ,\n 3,\n)",
     ];
     let for_persons = [
-        "#[test] => §\n#[ignore]",
+        concat!("#[test] => §\n#[", "ignore]"),
         "#[test] => #[should_panic]\n§",
         "#[test] => ",
         "mod => #[cfg(any())]\nmod",

@@ -256,11 +256,8 @@ fn build_intent(
     grant: Option<&AutonomyGrantV1>,
 ) -> SovereignActionIntentV1 {
     let (proposal, event_id) = (&command.payload, command.envelope.record().event_id);
-    let candidate = proposal.payload.candidate_digest();
-    let risk_scope = Digest::of(&(classified.risk, proposal.payload.resource()).to_canonical());
     let grant_id = grant.and(proposal.applicable_grant_id); // A grant's id is its digest.
-    let scoped = [candidate, risk_scope];
-    let digests = Digests::of(governance, proposal, classified, grant, scoped);
+    let digests = Digests::of(governance, proposal, classified, grant);
     let rules = RulesDigests::of(governance);
     SovereignActionIntentV1 {
         intent_canonicalization_version: CANONICALIZATION_VERSION,
@@ -284,8 +281,8 @@ fn build_intent(
         applicable_grant_digest: grant_id.map(|id| id.0),
         tier: classified.tier,
         risk: classified.risk,
-        risk_scope_digest: risk_scope,
-        candidate_digest_optional: Some(candidate),
+        risk_scope_digest: digests.risk_scope,
+        candidate_digest_optional: Some(digests.candidate),
         constitution_digest: rules.constitution,
         constitution_epoch: governance.constitution.constitution_epoch,
         autonomy_epoch: governance.epoch.autonomy_epoch,
@@ -327,6 +324,8 @@ fn subject(constant: &str) -> SubjectId {
 
 /// Digests that bind related fields of the intent together.
 struct Digests {
+    candidate: Digest,
+    risk_scope: Digest,
     organism_repo_brain: Digest,
     mission_candidate_promotion: Digest,
     mode_grant_tier_risk_budget: Digest,
@@ -339,13 +338,16 @@ impl Digests {
         proposal: &ProposalV1,
         classified: &Classification,
         grant: Option<&AutonomyGrantV1>,
-        [candidate, risk_scope]: [Digest; 2],
     ) -> Digests {
+        let candidate = proposal.payload.candidate_digest();
+        let risk_scope = Digest::of(&(classified.risk, proposal.payload.resource()).to_canonical());
         let resource = proposal.payload.resource();
         let promotion = proposal.promotion_target_subject_id_optional.clone();
         let mission = proposal.mission_id_optional.clone();
         let rollback = proposal.rollback.digest(&proposal.payload);
         Digests {
+            candidate,
+            risk_scope,
             organism_repo_brain: digest_of(&(
                 governance.organism_id,
                 resource.realm().as_bytes().to_vec(),
