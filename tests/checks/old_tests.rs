@@ -36,6 +36,8 @@ fn an_added_test_lands_alone_and_persons_decide_a_deleted_one() {
         digest_after("redlatch approve ")
     ));
     for text in [shown.out, clone.run("check show").out, clone.approve()] {
+        // The approval text wraps long lines.
+        let text = text.replace("\n  > ", " ");
         assert!(reasons.iter().all(|it| text.contains(it)), "{text}");
     }
     landing.assert_exit(0, &reasons);
