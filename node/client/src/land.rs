@@ -33,7 +33,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::world::{self, Monotonic};
 use redlatch_types::records::{GitRef, LandPayload, OutcomeKind, PullRequestV1};
 use redlatch_types::{
-    Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId,
+    Bytes, Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, Refusal, SubjectId,
 };
 
 use crate::answer::{Decimal, Landed};
@@ -140,6 +140,8 @@ struct Plan<'a> {
     land: LandPayload,
     creates_protected_ref: bool,
     commit: ObjectId,
+    /// The commit that the caller has named, if `commit` is a rebase of it.
+    rebased_from: Option<ObjectId>,
     evidence: Vec<Evidence>,
     executor: Option<&'a SubjectId>,
     mission: Option<MissionNumber>,
@@ -158,6 +160,7 @@ struct Plan<'a> {
 /// What the clone and its remote say about a landing.
 struct Resolved {
     commit: ObjectId,
+    rebased_from: Option<ObjectId>,
     format: ObjectFormat,
     pull_request: Option<PullRequestV1>,
     /// The head of the branch, if the search for the branch has shown it.
@@ -202,12 +205,14 @@ async fn land(
     mut client: Client,
     mut arguments: Land,
 ) -> Result<(Landed, Option<Failure>), Failure> {
-    let (mut races, mut was_drift) = (0, false);
+    let (mut races, mut was_drift, mut original) = (0, false, None);
     loop {
         let started = Monotonic::now();
         let (signer, in_force) = client.signer().await?;
         let circumstances = Circumstances::of(&client, &in_force).await?;
-        let resolved = complete(&mut arguments, &client, &signer, &in_force)?;
+        let mut resolved = complete(&mut arguments, &client, &signer, &in_force)?;
+        original = original.or(resolved.rebased_from);
+        resolved.rebased_from = original.clone();
         let (mut is_new, mut creates_ref) = (true, false);
         let attempted = async {
             let plan = plan(&arguments, resolved, &client, &signer, &in_force).await?;
@@ -234,8 +239,9 @@ async fn land(
             .map(|it| it.saturating_sub(started.elapsed()));
         // A new branch names the head of the branch that it has left. If that one moves, the commit needs no rebase.
         let may_follow = arguments.rebase || arguments.pull_request.is_some() || creates_ref;
-        let has_lost =
-            may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure, &mut was_drift);
+        let has_lost = may_follow && races < RACES_MAX && branch::has_lost_a_race(&failure, &mut was_drift)
+    // The first decline in a repository refuses its open landings.
+    || races == 0 && failure.refusal == Some(Refusal::WrongVariant);
         if !is_new || wait == Some(Duration::ZERO) {
             return Err(failure);
         } else if has_lost {
@@ -309,6 +315,7 @@ fn complete(
     arguments.commit = commit.to_string();
     (arguments.repository, arguments.repo) = (Some(remote.name), remote.address);
     Ok(Resolved {
+        rebased_from: (arguments.rebase && commit != named).then_some(named),
         commit,
         format,
         pull_request,
@@ -411,6 +418,7 @@ async fn plan<'a>(
     arguments: &'a Land,
     Resolved {
         commit,
+        rebased_from,
         format,
         pull_request,
         listed_head,
@@ -468,6 +476,7 @@ async fn plan<'a>(
             && in_force.constitution.protects(&land.resource),
         land,
         commit,
+        rebased_from,
         evidence,
         executor: arguments.executor.as_ref(),
         mission: arguments.mission,

@@ -180,7 +180,7 @@ impl<'a> TestFiles<'a> {
         let text = file
             .and_then(|it| self.texts.get(it.id))
             .map(String::as_str);
-        text.ok_or_else(|| "has changed, and is binary or too large to compare".to_owned())
+        text.ok_or_else(|| "is binary or too large to compare".to_owned())
     }
 
     /// How the candidate's file at `to` is weaker than the base's file at `from`.
@@ -289,8 +289,8 @@ impl<'a> TestFiles<'a> {
                         .is_ok_and(|it| !it.contains("TestCase"))
             }
             Some(Language::JavaScript) => {
-                name.contains(".test.")
-                    || name.contains(".spec.")
+                let is_of_mocha = matches!(root.rsplit('/').nth(1), Some("test" | "spec"));
+                (name.contains(".test.") || name.contains(".spec.")) && !is_of_mocha
                     || root.ends_with("__tests__/")
                     || has_peer()
             }
@@ -300,13 +300,43 @@ impl<'a> TestFiles<'a> {
         };
         let is_same_root = old_root == root || language == Some(Language::Go);
         paths::keeps_marks(from, to)
-            && (old_folder == folder || is_root_renamed || is_same_root && is_searched())
+            && (old_folder == folder
+                || is_root_renamed && self.is_root_found(from, to)
+                || is_same_root && is_searched())
+    }
+
+    /// Whether tools find a folder of tests at its new place. Some look only for a fixed name beside their manifest.
+    fn is_root_found(&self, from: &str, to: &str) -> bool {
+        let (old_root, root, language) =
+            (paths::root(from), paths::root(to), paths::language(from));
+        let is_beside = |name: &str, manifests: &str| {
+            let project = root
+                .strip_suffix(name)
+                .filter(|it| it.is_empty() || it.ends_with('/'));
+            project.is_some_and(|it| {
+                manifests
+                    .split(' ')
+                    .any(|file| self.new.contains_key(&format!("{it}{file}")))
+            })
+        };
+        match language {
+            Some(Language::Rust) => is_beside("tests/", "Cargo.toml"),
+            Some(Language::Java) => is_beside("src/test/", "pom.xml build.gradle build.gradle.kts"),
+            Some(Language::JavaScript) => old_root
+                .rsplit('/')
+                .nth(1)
+                .is_some_and(|it| is_beside(&format!("{it}/"), "package.json")),
+            Some(Language::Python | Language::Go) | None => true,
+        }
     }
 
     /// How an added file changes the way in which the old tests of its folder run.
     fn configures(&self, path: &str) -> Option<String> {
         let (folder, name) = paths::split(path);
         if paths::is_settings(path) {
+            if paths::is_data(folder) {
+                return None;
+            }
             let folder = if name == "go.mod" {
                 folder
             } else {

@@ -48,6 +48,13 @@ pub(crate) fn language(path: &str) -> Option<Language> {
     (!is_data).then_some(language)
 }
 
+/// Whether a folder has only the data of tests.
+pub(crate) fn is_data(folder: &str) -> bool {
+    folder
+        .split('/')
+        .any(|it| it.contains("fixtures") || it == "testdata")
+}
+
 /// The folder in which the tests around this file begin, or else its first folder.
 pub(crate) fn root(path: &str) -> &str {
     let mut folders = path.match_indices('/').map(|(at, _)| &path[..=at]);

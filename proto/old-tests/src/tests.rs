@@ -247,7 +247,18 @@ fn a_file_may_move_to_where_tools_still_collect_it() {
             "src/b/a.test.js",
             "src/a.test.off.js src/node_modules/a.test.js",
         ),
-        ("tests/a.rs", "fn a() {}", "tests/b.rs", "tests/sub/a.rs"),
+        (
+            "tests/a.rs",
+            "fn a() {}",
+            "tests/b.rs",
+            "tests/sub/a.rs test/a.rs off/tests/a.rs",
+        ),
+        (
+            "test/a.test.js",
+            SCRIPT,
+            "test/b.test.js",
+            "test/off/a.test.js off/test/a.test.js",
+        ),
         (
             "a/a_test.go",
             "package a",
@@ -258,7 +269,7 @@ fn a_file_may_move_to_where_tools_still_collect_it() {
             "test/java/ATest.java",
             JAVA,
             "test/java/b/BTest.java",
-            "test/java/AHelper.java",
+            "test/java/AHelper.java off/test/java/ATest.java",
         ),
         (
             "tests/cases/a.bin",
@@ -286,9 +297,9 @@ fn a_file_may_move_to_where_tools_still_collect_it() {
     );
     assert_eq!(
         moved(
-            "test/a.test.js",
+            "src/a.test.js",
             SCRIPT,
-            "test/b/a.test.js",
+            "src/b/a.test.js",
             SCRIPT.replace("../", "../../")
         ),
         None

@@ -43,7 +43,7 @@ pub struct Declined {
 struct DeclinedLanding {
     #[n(0)]
     repository: Name,
-    /// The commit, and its tree if the proposal has listed it.
+    /// The commit, its tree if the proposal has listed it, and the commit from which it was made.
     #[n(1)]
     objects: Vec<Bytes>,
     #[n(2)]
@@ -161,7 +161,10 @@ pub(crate) fn check_proposal(
             ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX,
             Refusal::LimitExceeded,
         )?;
-        let mut ids = ancestors.iter().chain([&contents.tree]);
+        let mut ids = ancestors
+            .iter()
+            .chain([&contents.tree])
+            .chain(&contents.rebased_from_optional);
         ensure(
             ids.all(|it| it.0.len() == land.new.0.len()),
             Refusal::UnlandableCandidate,
@@ -219,10 +222,18 @@ pub(crate) fn remember(
         person: person.clone(),
         intent_digest: digest,
     };
-    let tree = intent.contents_optional.iter().map(|it| &it.tree);
+    let contents = intent.contents_optional.iter();
+    let listed = contents.flat_map(|it| [&it.tree].into_iter().chain(&it.rebased_from_optional));
+    // The candidate of a pull request is a merge commit that changes with the base.
+    let requested = intent.pull_request_optional.iter().map(|it| &it.head);
     state.declined.insert(DeclinedLanding {
         repository: land.resource.repository.clone(),
-        objects: [&land.new].into_iter().chain(tree).cloned().collect(),
+        objects: [&land.new]
+            .into_iter()
+            .chain(listed)
+            .chain(requested)
+            .cloned()
+            .collect(),
         decliner: decliner.clone(),
     });
     let number = intent.mission_id_optional.as_ref()?.number()?;

@@ -16,6 +16,7 @@ fn contents(tree: u8, ancestors: &[u8]) -> Box<ContentsV1> {
     Box::new(ContentsV1 {
         tree: id(&tree),
         ancestors_optional: Some(ancestors.iter().map(id).collect()),
+        rebased_from_optional: None,
     })
 }
 
@@ -179,6 +180,7 @@ fn refuses_contents_that_are_too_long_or_no_object_ids() {
     let short = ContentsV1 {
         tree: Bytes(vec![1]),
         ancestors_optional: None,
+        rebased_from_optional: None,
     };
     for (contents, refusal) in [
         (long, Refusal::LimitExceeded),
@@ -201,4 +203,32 @@ fn an_earlier_level_remembers_nothing_and_writes_no_leaf_about_contents() {
     );
     assert_eq!(world.leaves.len(), leaves);
     assert_eq!(relation(&mut world, &again), None);
+}
+
+#[test]
+fn a_decline_also_binds_the_commit_from_which_its_candidate_was_made() {
+    let mut world = world();
+    let rebased = ContentsV1 {
+        rebased_from_optional: Some(Bytes(vec![7; 20])),
+        ..*contents(101, &[])
+    };
+    let proposal = ProposalV1 {
+        waived_checks: vec![id("unit")],
+        contents_optional: Some(Box::new(rebased)),
+        pull_request_optional: Some(PullRequestV1 {
+            number: 1,
+            head: Bytes(vec![8; 20]),
+        }),
+        ..world.proposal("agent", MAIN, NO_COMMIT, 1)
+    };
+    let intent = world.freeze_as("agent", &proposal).unwrap();
+    decline(&mut world, intent, &mut bob());
+    for (commit, ancestor, expected) in [
+        (2, 7, Some(DeclineRelation::Ancestor)),
+        (3, 8, Some(DeclineRelation::Ancestor)),
+        (4, 9, None),
+    ] {
+        let later = landing(&world, commit, Some(contents(102, &[ancestor])));
+        assert_eq!(relation(&mut world, &later), expected);
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use redlatch_types::records::Text;
 use toml::{Table, Value};
 
 /// Names that projects give to the dependencies of their tests.
@@ -28,6 +29,8 @@ const UNINSTALLED: [&str; 8] = [
 /// Makes Gradle download all dependencies without compiling.
 const GRADLE_FETCH: &str = "allprojects { task fetchAll { doLast { configurations.findAll { it.canBeResolved }.each { \
     it.incoming.artifactView { lenient true }.files.files } } } }";
+/// Installs a package manager. Corepack would refuse a mirror that has no signatures.
+const INSTALL_PROGRAM: &str = "npm install -g --prefix ~/.local";
 /// How deep below the top the projects of a repository are searched.
 const DEPTH_MAX: usize = 2;
 
@@ -45,6 +48,8 @@ pub(super) struct Files<'a> {
 pub(super) struct Commands {
     pub(super) setup: String,
     pub(super) check: String,
+    /// The folders with projects of another kind, which the check does not test.
+    pub(super) left_out: Vec<String>,
 }
 
 /// What an installation of the project would be called.
@@ -78,18 +83,28 @@ impl Files<'_> {
                 && it.chars().all(is_plain)
                 && !it.starts_with(['.', '-'])
         });
-        let mut found: Vec<(&str, Commands)> = Vec::new();
+        let has_target = (self.read)("Makefile")
+            .lines()
+            .any(|it| it.starts_with("test:"));
+        let (mut found, mut left_out) = (Vec::<(&str, Commands)>::new(), BTreeSet::new());
         for prefix in BTreeSet::from_iter(folders) {
-            let is_example = prefix.split('/').any(|it| UNINSTALLED.contains(&it));
-            if !is_example && found.iter().all(|(above, _)| !prefix.starts_with(above)) {
-                found.extend(
-                    Folder {
-                        files: self,
-                        prefix,
-                    }
-                    .commands()
-                    .map(|it| (prefix, it)),
-                );
+            if prefix.split('/').any(|it| UNINSTALLED.contains(&it)) {
+                continue;
+            }
+            let is_inner = found.iter().any(|(above, _)| prefix.starts_with(above));
+            for commands in (Folder {
+                files: self,
+                prefix,
+            })
+            .commands()
+            {
+                if !is_inner {
+                    found.push((prefix, commands));
+                } else if !commands.check.is_empty()
+                    && found.iter().all(|(_, it)| it.check != commands.check)
+                {
+                    left_out.insert(prefix.to_owned());
+                }
             }
         }
         let joined = |command: fn(&Commands) -> &String| {
@@ -98,22 +113,22 @@ impl Files<'_> {
                 Some(folder) => format!("(cd {folder} && {})", command(it)),
                 None => command(it).clone(),
             });
-            Vec::from_iter(lines).join(" && ")
+            // A longer line is no valid command.
+            Some(Vec::from_iter(lines).join(" && "))
+                .filter(|it| Text::new(it).is_ok())
+                .unwrap_or_default()
         };
-        let has_target = || {
-            (self.read)("Makefile")
-                .lines()
-                .any(|it| it.starts_with("test:"))
-        };
-        match joined(|it| &it.check) {
-            check if check.is_empty() && has_target() => Commands {
-                setup: String::new(),
-                check: "make test".to_owned(),
+        let is_top_tested = found
+            .iter()
+            .any(|(prefix, it)| prefix.is_empty() && !it.check.is_empty());
+        Commands {
+            setup: joined(|it| &it.setup),
+            check: if has_target && !is_top_tested {
+                "make test".to_owned()
+            } else {
+                joined(|it| &it.check)
             },
-            check => Commands {
-                setup: joined(|it| &it.setup),
-                check,
-            },
+            left_out: Vec::from_iter(left_out),
         }
     }
 
@@ -189,6 +204,7 @@ fn commands(setup: impl Into<String>, check: impl Into<String>) -> Option<Comman
     Some(Commands {
         setup: setup.into(),
         check: check.into(),
+        left_out: Vec::new(),
     })
 }
 
@@ -263,7 +279,7 @@ impl Folder<'_> {
                 "export POETRY_VIRTUALENVS_IN_PROJECT=true && {} install --no-interaction --all-extras{with}",
                 tool("poetry")
             )
-        } else if is_package || !listed.is_empty() && self.has_python_files() {
+        } else if is_package || !listed.is_empty() && self.has_python_tests() {
             // For an extra that the project lacks, pip only warns.
             let extras = extra.map_or_else(|| TEST_NAMES.join(","), str::to_owned);
             let own = if is_package {
@@ -285,15 +301,18 @@ impl Folder<'_> {
             && at(&project, "tool.pytest").is_none()
         {
             true => commands(setup, ".venv/bin/python manage.py test"),
+            false if !self.has_python_tests() => commands(setup, ""),
             false => commands(setup, ".venv/bin/python -m pytest"),
         }
     }
 
-    fn has_python_files(&self) -> bool {
-        self.files
+    fn has_python_tests(&self) -> bool {
+        let mut inner = self
+            .files
             .paths
             .iter()
-            .any(|it| it.starts_with(self.prefix) && it.ends_with(".py"))
+            .filter_map(|it| it.strip_prefix(self.prefix));
+        self.has("manage.py") || inner.any(|it| it.ends_with(".py") && it.contains("test"))
     }
 
     fn node(&self) -> Option<Commands> {
@@ -319,13 +338,17 @@ impl Folder<'_> {
         } else {
             return commands("npm install", "npm test");
         };
-        let get = if !pinned.is_empty() && (self.files.has_program)("corepack") {
-            "mkdir -p ~/.local/bin && corepack enable --install-directory ~/.local/bin && "
-                .to_owned()
-        } else if (self.files.has_program)(name) {
-            String::new()
-        } else {
-            format!("npm install -g --prefix ~/.local {name} && ")
+        let version = pinned.split(['@', '+']).nth(1).filter(|it| {
+            it.chars()
+                .all(|it| it.is_ascii_alphanumeric() || ".-".contains(it))
+        });
+        let get = match version {
+            Some(version) if name == "yarn" && !version.starts_with("1.") => {
+                format!("{INSTALL_PROGRAM} @yarnpkg/cli-dist@{version} && ")
+            }
+            Some(version) => format!("{INSTALL_PROGRAM} {name}@{version} && "),
+            None if (self.files.has_program)(name) => String::new(),
+            None => format!("{INSTALL_PROGRAM} {name} && "),
         };
         commands(format!("{get}{name} {install}"), format!("{name} test"))
     }
@@ -400,24 +423,31 @@ mod tests {
     #[test]
     fn proposes_the_commands_of_each_ecosystem() {
         let tested = r#"package.json={"scripts": {"test": "jest"}}"#;
-        let table: [(&[&str], &str, &str); 12] = [
+        let table: [(&[&str], &str, &str); 15] = [
             (
-                &["pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []"],
+                &[
+                    "test_a.py",
+                    "pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []",
+                ],
                 "pytest -e '.[tests]'",
                 "-m pytest",
             ),
             (
-                &["a.py", "requirements.txt", "requirements-dev.txt"],
+                &["test_a.py", "requirements.txt", "requirements-dev.txt"],
                 "pytest -r requirements.txt -r requirements-dev.txt",
                 "-m pytest",
             ),
             (
-                &["uv.lock", "pyproject.toml=[dependency-groups]\ntest = []"],
+                &[
+                    "test_a.py",
+                    "uv.lock",
+                    "pyproject.toml=[dependency-groups]\ntest = []",
+                ],
                 "uv sync --frozen --group test",
                 "-m pytest",
             ),
             (
-                &["pyproject.toml=[tool.poetry]"],
+                &["test_a.py", "pyproject.toml=[tool.poetry]"],
                 "~/tool/bin/poetry install",
                 "-m pytest",
             ),
@@ -449,6 +479,23 @@ mod tests {
                 "go test ./...) && (cd core && cargo test --workspace --offline)",
             ),
             (&["Makefile=test:\n\ttrue"], "", "make test"),
+            (
+                &["Makefile=test:", "site/go.mod"],
+                "(cd site && go mod download)",
+                "make test",
+            ),
+            (
+                &["go.mod", "requirements.txt", "scripts/release.py"],
+                "go mod",
+                "go test ./...",
+            ),
+            (
+                &[
+                    r#"package.json={"scripts": {"test": "a"}, "packageManager": "yarn@4.1.0+sha1.0"}"#,
+                ],
+                "cli-dist@4.1.0 && yarn",
+                "yarn test",
+            ),
         ];
         for (files, setup, check) in table {
             let found = with_files(files, |it| it.commands());
@@ -461,6 +508,19 @@ mod tests {
             with_files(&["README", "requirements.txt"], |it| it.commands()),
             Commands::default()
         );
+    }
+
+    #[test]
+    fn names_the_projects_that_the_check_leaves_out_and_proposes_no_line_that_is_too_long() {
+        let found = with_files(&["Cargo.toml", "a/Cargo.toml", "b/go.mod"], |it| {
+            it.commands()
+        });
+        assert_eq!(found.left_out, ["b/"]);
+        let many = Vec::from_iter((0..40).map(|it| format!("service{it}/go.mod")));
+        let found = with_files(&Vec::from_iter(many.iter().map(String::as_str)), |it| {
+            it.commands()
+        });
+        assert_eq!(found, Commands::default());
     }
 
     #[test]

@@ -18,7 +18,7 @@ use toml::{Table, Value};
 
 use super::project::{CHECK, Project, made_for};
 use super::survey::Survey;
-use super::toolchains::PROJECT_VARIABLES;
+use super::toolchains::{PROJECT_VARIABLES, end_offline_use};
 use super::{RUNNER, configurations, nodes};
 use crate::approvers::{self, APPROVAL_TIMEOUT};
 use crate::found::init::Shape;
@@ -221,9 +221,17 @@ pub(super) fn change_sandboxes(
             sandbox.cache |= new.cache;
             sandbox.setup_network |= !old.contains_key("setup_network");
         }
+        if sandbox.network || check.is_some_and(|it| !it.setup.is_empty()) {
+            end_offline_use(&mut sandbox);
+        }
         let mut new = old.clone();
         new.extend(Table::try_from(sandbox).unwrap_or_default());
-        if new != old && (survey.is_some() || project.network().is_some()) {
+        let is_asked = survey.is_some() || project.network().is_some();
+        if is_asked && new != old
+            || old
+                .get("environment")
+                .is_some_and(|it| Some(it) != new.get("environment"))
+        {
             settings.insert("sandbox".to_owned(), new.into());
             file::replace_file(&file, config::print(&settings)?.as_bytes(), Access::Private)?;
             changed.push(file);

@@ -106,6 +106,12 @@ impl Project {
             ))
             .hint("name the command, such as --check \"make test\""));
         }
+        if self.check.is_none() && !survey.commands.left_out.is_empty() {
+            output::note(&format!(
+                "WARNING: the check may not test the projects in {}; --check can name them",
+                survey.commands.left_out.join(", ")
+            ));
+        }
         let check = typed.clone().with_defaults(SCOPE_LEVEL);
         shape.more_runners = self.runner_names().skip(1).collect();
         shape.checks = vec![check.record().map_err(usage)?];
@@ -230,13 +236,15 @@ impl Project {
 
     /// Runs `redlatch gate connect` on this terminal, unless the gate has its forge already.
     pub(super) async fn connect(&self, folder: &Path) -> Result<(), Failure> {
-        let Some(url) = self
-            .repo
-            .as_ref()
-            .filter(|_| self.relay && !folder.join("clients/gate").join(FORGE_FILE).exists())
-        else {
+        let Some(url) = self.repo.as_ref().filter(|_| self.relay) else {
             return Ok(());
         };
+        if folder.join("clients/gate").join(FORGE_FILE).exists() {
+            output::note(
+                "the forge is connected already, so the options after -- are not used; redlatch gate connect changes them",
+            );
+            return Ok(());
+        }
         let mut connect = tokio::process::Command::new(binary("redlatch")?);
         connect
             .env_remove("REDLATCH_CONFIG")
@@ -312,12 +320,16 @@ impl Project {
             return Err(usage(format!("the organism in {shown} also has {name}"))
                 .hint("start it without --runners"));
         }
-        match self.repo.as_deref().zip(made_for(folder)) {
-            Some((repo, first)) if identity(repo) != first => Err(usage(format!(
-                "the organism in {shown} is made for {first}, and not for {repo}"
+        match self
+            .repo
+            .as_deref()
+            .filter(|it| !self.relay && !is_made_for(folder, it))
+        {
+            Some(repo) => Err(usage(format!(
+                "the organism in {shown} is made for another repository than {repo}"
             ))
-            .hint("choose an empty folder for another repository, or leave out --repo")),
-            _ => Ok(()),
+            .hint("choose an empty folder for it, or leave out --repo")),
+            None => Ok(()),
         }
     }
 }
@@ -325,6 +337,27 @@ impl Project {
 /// The repository that an organism is made for. Earlier versions have not stored it.
 pub(crate) fn made_for(organism: &Path) -> Option<String> {
     std::fs::read_to_string(organism.join(REPO_FILE)).ok()
+}
+
+fn is_made_for(organism: &Path, repo: &str) -> bool {
+    if let Some(first) = made_for(organism) {
+        return identity(repo) == first;
+    }
+    // Without that file, the gated copy must have the first commit of the clone.
+    let Ok(root) =
+        Git::in_folder(Path::new(repo)).line(&["rev-list", "-1", "--max-parents=0", "HEAD"])
+    else {
+        return true;
+    };
+    let mut copies = std::fs::read_dir(organism.join("repositories"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    copies.any(|it| {
+        Git::of_directory(&it.path())
+            .run(&["cat-file", "-e", &root])
+            .is_ok()
+    })
 }
 
 /// One name for all folders and worktrees of a clone, or the URL.

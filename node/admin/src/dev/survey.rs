@@ -16,8 +16,8 @@ use crate::found::init::runner::Sandbox;
 pub(crate) struct Survey {
     pub(super) commands: Commands,
     names: Names,
-    /// The top of the user's clone, if the repository is one.
-    pub(super) top: Option<PathBuf>,
+    /// The work trees of the user's clone.
+    trees: Vec<PathBuf>,
 }
 
 impl Survey {
@@ -25,9 +25,8 @@ impl Survey {
     pub(crate) fn of(repo: &str) -> Survey {
         if Path::new(repo).is_dir() {
             let git = Git::in_folder(Path::new(repo));
-            let top = git.line(&["rev-parse", "--show-toplevel"]).ok();
             return Survey {
-                top: top.and_then(|it| Path::new(&it).canonicalize().ok()),
+                trees: work_trees(&git),
                 ..Survey::of_clone(&git)
             };
         }
@@ -48,7 +47,26 @@ impl Survey {
                 .ok()?;
             Some(Survey::of_clone(&Git::of_directory(folder.path())))
         });
-        cloned.unwrap_or_default()
+        // The user may stand in a clone of that URL, perhaps by another protocol.
+        let (here, name) = (Git::in_folder(Path::new(".")), |url: &str| {
+            url.trim_end_matches('/')
+                .trim_end_matches(".git")
+                .rsplit('/')
+                .next()
+                .map(str::to_owned)
+        });
+        let urls = here
+            .line(&["config", "--get-regexp", r"^remote\..*\.url$"])
+            .unwrap_or_default();
+        let is_clone = urls.lines().any(|it| name(it) == name(repo));
+        Survey {
+            trees: if is_clone {
+                work_trees(&here)
+            } else {
+                Vec::new()
+            },
+            ..cloned.unwrap_or_default()
+        }
     }
 
     fn of_clone(git: &Git) -> Survey {
@@ -87,14 +105,14 @@ impl Survey {
         Survey {
             commands: files.commands(),
             names: files.names(),
-            top: None,
+            trees: Vec::new(),
         }
     }
 
     pub(super) fn host<'a>(&'a self, organism: &'a Path) -> Host<'a> {
         Host {
             variables: &environment::text,
-            project: self.top.as_deref(),
+            trees: &self.trees,
             names: &self.names,
             organism,
         }
@@ -109,11 +127,7 @@ impl Survey {
         network: bool,
     ) -> Sandbox {
         let sandbox = self.host(organism).sandbox(command, setup, network);
-        for copy in sandbox
-            .hidden
-            .iter()
-            .filter(|it| Some(*it) != self.top.as_ref())
-        {
+        for copy in sandbox.hidden.iter().filter(|it| !self.trees.contains(it)) {
             output::note(&format!(
                 "the check does not see {}, which is an installed copy of the project",
                 copy.display()
@@ -121,4 +135,18 @@ impl Survey {
         }
         sandbox
     }
+}
+
+fn work_trees(git: &Git) -> Vec<PathBuf> {
+    let listed = git
+        .line(&["worktree", "list", "--porcelain"])
+        .unwrap_or_default();
+    let top = git.line(&["rev-parse", "--show-toplevel"]).ok();
+    let paths = listed
+        .lines()
+        .filter_map(|it| it.strip_prefix("worktree "))
+        .chain(top.as_deref());
+    Vec::from_iter(BTreeSet::from_iter(
+        paths.filter_map(|it| Path::new(it).canonicalize().ok()),
+    ))
 }

@@ -48,8 +48,8 @@ pub(super) const PROJECT_VARIABLES: [&str; 4] = [
 /// The user's machine, as a check needs it.
 pub(super) struct Host<'a> {
     pub(super) variables: Variables<'a>,
-    /// The top of the user's clone, without links.
-    pub(super) project: Option<&'a Path>,
+    /// The work trees of the user's clone, without links.
+    pub(super) trees: &'a [PathBuf],
     pub(super) names: &'a Names,
     pub(super) organism: &'a Path,
 }
@@ -62,7 +62,11 @@ impl Host<'_> {
     /// The path in the checkout that stands for a path of the project. A virtual environment there is a toolchain.
     fn in_project(&self, path: &Path) -> Option<PathBuf> {
         let real = path.canonicalize().unwrap_or(path.to_owned());
-        let inner = real.strip_prefix(self.project?).ok()?;
+        let inner = self
+            .trees
+            .iter()
+            .filter_map(|it| real.strip_prefix(it).ok())
+            .min_by_key(|it| it.components().count())?;
         let mut above = real.ancestors().take(inner.components().count());
         (!above.any(|it| it.join("pyvenv.cfg").exists()))
             .then(|| Path::new("$CHECKOUT").join(inner))
@@ -125,12 +129,12 @@ impl Host<'_> {
                 },
             );
         }
-        hidden.extend(self.project.map(Path::to_owned));
+        hidden.extend_from_slice(self.trees);
         found.extend(linked);
         // A folder that contains the project is covered there, so a toolchain in the project needs its own entry.
         let (inner, outer) = found
             .into_iter()
-            .partition(|it| self.project.is_some_and(|project| it.starts_with(project)));
+            .partition(|it| self.trees.iter().any(|tree| it.starts_with(tree)));
         let toolchains = [outer, inner]
             .map(|it| outermost(it, |it| self.may_show(it)))
             .concat();
@@ -210,6 +214,19 @@ impl Host<'_> {
     }
 }
 
+/// Lets cargo download again in a sandbox that was made for its offline use.
+pub(super) fn end_offline_use(sandbox: &mut Sandbox) {
+    let registry = sandbox
+        .environment
+        .get("CARGO_HOME")
+        .map(|it| Path::new(it).join("registry"));
+    if registry.is_some_and(|it| sandbox.toolchains.contains(&it) || !it.exists()) {
+        sandbox
+            .environment
+            .retain(|name, _| !["CARGO_HOME", "CARGO_NET_OFFLINE"].contains(&name.as_str()));
+    }
+}
+
 fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     fs::read_dir(folder)
         .into_iter()
@@ -240,8 +257,8 @@ fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
             |it: &&Path| *it == home || it.ends_with(".cargo") || it.ends_with(".local");
         match folder.parent().filter(|_| is_part) {
             Some(parent) if is_private(&parent) => vec![folder.to_owned(), parent.join("lib")],
-            Some(parent) => vec![folder.to_owned(), parent.to_owned()],
-            None => vec![folder.to_owned()],
+            Some(parent) if is_installation(parent) => vec![folder.to_owned(), parent.to_owned()],
+            _ => vec![folder.to_owned()],
         }
     };
     // The interpreter of a virtual environment is a link to another installation, perhaps through further links.
@@ -263,11 +280,7 @@ fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
     let targets = entries(folder)
         .filter(|it| it.is_symlink())
         .filter_map(|it| it.canonicalize().ok());
-    let is_installation = |it: &Path| {
-        ["pyvenv.cfg", "lib", "libexec"]
-            .iter()
-            .any(|part| it.join(part).exists())
-    };
+
     let needed = targets
         .filter(|it| it.is_file() && !is_system(it))
         .flat_map(|target| {
@@ -280,6 +293,12 @@ fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
             }
         });
     needed.collect()
+}
+
+/// Whether the folder above some programs has what they need. Any other one may have credentials, or be a project.
+fn is_installation(folder: &Path) -> bool {
+    let has = |name: &str| folder.join(name).exists();
+    ["pyvenv.cfg", "libexec", "versions"].into_iter().any(has) || has("lib") && !has(".git")
 }
 
 /// Whether every sandbox shows this path.
@@ -315,7 +334,7 @@ mod tests {
             ".local/share/pipx/venvs/lint",
         );
         let files = format!(
-            ".cargo/bin/calc .local/lib/python3.11/site-packages/six.py .local/bin/a .nvm/v20/bin/node app/bin/calc \
+            ".cargo/bin/calc .local/lib/python3.11/site-packages/six.py .local/bin/a .nvm/v20/bin/node .nvm/v20/lib/a .docker/bin/a app/bin/calc \
              app/.venv/bin/pytest app/.venv/pyvenv.cfg {copy}/a.py {lint}/bin/lint {lint}/pyvenv.cfg dotfiles/bin/own"
         );
         for file in files.split(' ').map(inside) {
@@ -335,6 +354,7 @@ mod tests {
             "app/bin",
             "app/.venv/bin",
             ".cargo/bin",
+            ".docker/bin",
             ".local/bin",
             ".nvm/v20/bin",
         ]
@@ -355,13 +375,14 @@ mod tests {
                 "https_proxy" => Some("http://me:secret@proxy".to_owned()),
                 _ => None,
             },
-            project: Some(&inside("app")),
+            trees: &[inside("app")],
             names: &names,
             organism: &inside("organism"),
         };
         let sandbox = host.sandbox("pytest", "", false);
         let shown = [
             ".cargo/bin",
+            ".docker/bin",
             ".local/bin",
             ".local/lib",
             lint,

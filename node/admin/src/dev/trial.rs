@@ -192,9 +192,10 @@ pub(super) async fn finish<T>(
             .line(&["rev-parse", "HEAD"])
             .ok()
     };
-    while verdict == Some(TrialVerdict::HeadFails) {
-        let failed = head();
-        while head() == failed {
+    while verdict == Some(TrialVerdict::HeadFails)
+        && let Some(failed) = head()
+    {
+        while head().is_none_or(|it| it == failed) {
             world::sleep(POLL_INTERVAL).await;
         }
         verdict = try_own_check(folder, operator).await;

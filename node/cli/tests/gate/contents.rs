@@ -37,6 +37,7 @@ async fn refuses_a_landing_that_brings_more_than_it_lists() {
         proposal.contents_optional = Some(Box::new(ContentsV1 {
             tree,
             ancestors_optional: Some(ancestors),
+            rebased_from_optional: None,
         }));
         let intent = shared.world.freeze_as("agent", &proposal).unwrap();
         shared.world.commit(intent);

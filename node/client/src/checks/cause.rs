@@ -4,7 +4,7 @@
 pub(crate) const BASE_FAILS: &str = "its base fails too";
 
 /// Texts in a log, in lower case, and what they usually mean. The first match counts.
-const CAUSES: [(&[&str], &str); 8] = [
+const CAUSES: [(&[&str], &str); 9] = [
     (
         &["the setup has no network"],
         "the runner gives the setup no network: its operator can set `sandbox.setup_network`",
@@ -34,7 +34,11 @@ const CAUSES: [(&[&str], &str); 8] = [
             "offline mode",
             "dns error",
         ],
-        "a download has failed, and only the setup has the network: install the dependencies with --setup, or allow the check --network",
+        "a download has failed: a setup needs a registry that this machine reaches, and --setup '' leaves it out; the check itself has the network only with --network",
+    ),
+    (
+        &["no tests ran"],
+        "the command finds no tests: name another one with --check",
     ),
     (
         &[

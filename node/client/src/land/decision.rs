@@ -61,10 +61,10 @@ impl<'a> Proposer<'a> {
             )
             .failure()
             .hint("run redlatch land again")),
-Err(failure) if failure.refusal == Some(Refusal::WrongVariant) => Err(failure.hint(
-    "who decides has changed, for example because a person has just declined a landing: run redlatch land again",
-)),
-result => result,
+            Err(failure) if failure.refusal == Some(Refusal::WrongVariant) => {
+                Err(failure.hint("who decides has changed meanwhile: run redlatch land again"))
+            }
+            result => result,
         }
     }
 
@@ -246,7 +246,10 @@ result => result,
             // Without this commit the list is only longer.
             let _ = rebase::fetch(git, remote, &base.to_string(), base, *format);
         }
-        Ok(git.contents(commit, base.as_ref())?)
+        Ok(match &self.plan.rebased_from {
+            Some(original) => git.rebased_contents(commit, original, base.as_ref())?,
+            None => git.contents(commit, base.as_ref())?,
+        })
     }
 
     async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {

@@ -56,6 +56,26 @@ impl Git {
         Ok(ContentsV1 {
             tree,
             ancestors_optional: (!is_cut).then_some(ancestors),
+            rebased_from_optional: None,
+        })
+    }
+
+    /// Like [`Git::contents`], for a commit that is a rebase of `original`. What the original brings counts too.
+    pub(crate) fn rebased_contents(
+        &self,
+        commit: &ObjectId,
+        original: &ObjectId,
+        base: Option<&ObjectId>,
+    ) -> Result<ContentsV1, GitError> {
+        let (own, first) = (self.contents(commit, base)?, self.contents(original, base)?);
+        let original = Bytes(original.bytes().to_vec());
+        let lists = own.ancestors_optional.zip(first.ancestors_optional);
+        let all =
+            lists.map(|(own, earlier)| [own, earlier, vec![original.clone(), first.tree]].concat());
+        Ok(ContentsV1 {
+            tree: own.tree,
+            ancestors_optional: all.filter(|it| it.len() <= 2 * ContentsV1::ANCESTORS_MAX),
+            rebased_from_optional: Some(original),
         })
     }
 }
@@ -92,6 +112,17 @@ mod tests {
         let expected = vec![Bytes(middle.bytes().to_vec()), of_middle.tree.clone()];
         assert_eq!(whole.ancestors_optional, Some(expected));
         assert_eq!(of_middle.ancestors_optional, Some(Vec::new()));
+
+        let rebased = git
+            .rebased_contents(&middle, &tip, Some(&base))
+            .expect("git runs");
+        let original = Bytes(tip.bytes().to_vec());
+        assert!(
+            rebased
+                .ancestors_optional
+                .is_some_and(|it| it.contains(&original) && it.contains(&whole.tree))
+        );
+        assert_eq!(rebased.rebased_from_optional, Some(original));
 
         let (unknown, _) = ObjectId::of_bytes(&[1; 20]).expect("an id");
         assert!(contents(&tip, Some(&unknown)).covers(&whole));

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_link::world::Monotonic;
+use redlatch_link::world::{self, Monotonic};
+use redlatch_types::limits::CHECK_TTL_MS;
 use redlatch_types::records::{CheckJobV1, GateReceiptV1, GateVerdict, Text};
 use redlatch_types::{Bytes, Digest};
 
@@ -57,19 +58,32 @@ impl RecentResults {
             return Ok(());
         };
         let key = (check, base.clone());
+        let found = &mut receipt.verdict_and_findings;
+        // The journal gives a run's check without terms only one time limit, so the base gets the rest of it.
+        let used =
+            Duration::from_millis(found.ended_at_clock.saturating_sub(found.started_at_clock));
+        let left = match job.check.terms.is_empty() {
+            true => Duration::from_secs(job.check.time_limit_seconds).saturating_sub(used),
+            false => Duration::from_millis(CHECK_TTL_MS),
+        };
         let is_known = self.passes().contains_key(&key);
         let finding = if is_known {
             BASE_PASSES
-        } else if has_passed(&workspace.run_other(&id, cache).await?.0) {
-            self.passes().insert(key, Monotonic::now());
-            BASE_PASSES
         } else {
-            BASE_FAILS
+            match world::timeout(left, workspace.run_other(&id, cache))
+                .await
+                .ok()
+                .transpose()?
+            {
+                Some((it, _)) if has_passed(&it) => {
+                    self.passes().insert(key, Monotonic::now());
+                    BASE_PASSES
+                }
+                Some(_) => BASE_FAILS,
+                None => "no time was left to try its base",
+            }
         };
-        receipt
-            .verdict_and_findings
-            .findings
-            .push(Text::lossy(finding));
+        found.findings.push(Text::lossy(finding));
         Ok(())
     }
 }

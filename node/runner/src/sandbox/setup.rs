@@ -6,6 +6,7 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -35,6 +36,8 @@ pub(super) struct Store {
     /// Digest of what a setup sees. With other toolchains or variables, no old result serves.
     environment: Digest,
     bytes_max: u64,
+    /// Key and commit of the last fill. If that has failed, the next runs do not repeat it.
+    last_fill: Mutex<Option<(Digest, Bytes)>>,
 }
 
 impl Store {
@@ -45,6 +48,7 @@ impl Store {
             folder: data.join("setups"),
             environment: Digest::of(&(toolchains, config.environment.clone()).to_canonical()),
             bytes_max: config.setup_cache_bytes_max,
+            last_fill: Mutex::default(),
         }
     }
 
@@ -159,7 +163,15 @@ impl Bubblewrap {
     }
 
     async fn fill_setup(&self, task: Task<'_>, setup: &Setup, head: &Bytes) -> Result<(), Failure> {
-        if !self.0.is_isolated {
+        let fill = (setup.key, head.clone());
+        let last = self
+            .0
+            .setups
+            .last_fill
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .replace(fill.clone());
+        if !self.0.is_isolated || last == Some(fill) {
             return Ok(());
         }
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;

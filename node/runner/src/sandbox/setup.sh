@@ -21,6 +21,8 @@ names | comm -z -13 /check/names - | sed -z 's,^\./,tree/,' >/check/kept
 cd /check
 find home -print0 >>kept
 if [ -n "$other" ] && [ -n "$only_downloads" ]; then
+    # Maven keeps what `mvn install` has built beside its downloads.
+    [ ! -d home/.m2 ] || find home/.m2 -name maven-metadata-local.xml -printf '%h\0' | sort -z | xargs -0r rm -rf
     for folder in .cache/pip .cache/uv .cache/pypoetry/artifacts .cache/pypoetry/cache .npm/_cacache .cache/node/corepack \
         .cache/yarn .yarn/berry/cache .local/share/pnpm/store .cargo/registry .cargo/git go/pkg/mod .m2/repository \
         .m2/wrapper .gradle/caches/modules-2 .gradle/wrapper; do

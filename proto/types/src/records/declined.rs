@@ -20,6 +20,9 @@ pub struct ContentsV1 {
     /// cannot list them all.
     #[n(1)]
     pub ancestors_optional: Option<Vec<Bytes>>,
+    /// The commit that the proposer has rebased to make the candidate. A decline of the landing also binds that one.
+    #[n(2)]
+    pub rebased_from_optional: Option<Bytes>,
 }
 
 impl ContentsV1 {

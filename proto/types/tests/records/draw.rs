@@ -292,7 +292,7 @@ structs! {
     CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms }
     CheckTermsV1 { setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs }
     BaseV1 { reference, head }
-    ContentsV1 { tree, ancestors_optional }
+    ContentsV1 { tree, ancestors_optional, rebased_from_optional }
     DeclinerV1 { person, intent_digest }
     EarlierDeclineV1 { relation, decliner_optional }
     CheckRequestV1 { land, base_optional, definition_digest, pull_request_optional }

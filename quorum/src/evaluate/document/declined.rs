@@ -11,6 +11,7 @@ pub(super) fn contents(it: &ContentsV1) -> Value {
         ContentsV1 {
             tree: hex,
             ancestors_optional: optional(list(hex)),
+            rebased_from_optional: optional(hex),
         }
     )
 }

@@ -35,7 +35,7 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
     if level < BRAIN_LEVEL && is_of_brain_level(command) {
         return Err(Refusal::FeatureLevel);
     }
-    if level < SCOPE_LEVEL && (is_of_scope_level(command) || has_old_tests(command)) {
+    if level < SCOPE_LEVEL && is_of_scope_level(command) {
         return Err(Refusal::FeatureLevel);
     }
 
@@ -123,10 +123,10 @@ fn is_of_check_level(command: &Command) -> bool {
             if it.receipts.iter().any(|it| it.record().check_optional.is_some()))
 }
 
-/// Whether a command of an earlier kind defines a check with terms.
+/// Whether a command of an earlier kind has the terms of a check, the contents of a landing, or a result about old tests.
 fn is_of_scope_level(command: &Command) -> bool {
     let Command::FreezeIntent(freeze) = command else {
-        return false;
+        return has_old_tests(command);
     };
     let payload = &freeze.payload.payload;
     freeze.payload.contents_optional.is_some()

@@ -120,7 +120,8 @@ fn a_setup_that_takes_a_copy_of_the_project_leaves_only_its_downloads_in_the_cac
         ("cp .git/objects/a copy", ".git/objects/a"),
     ] {
         let setup = format!(
-            "[ ! -e copy ] && {copy} && mkdir -p ~/.cache/pip && echo fetched >>~/.cache/pip/log"
+            "[ ! -e copy -a ! -e ~/.m2/repository/own ] && {copy} && mkdir -p ~/.m2/repository/own && \
+ touch ~/.m2/repository/own/maven-metadata-local.xml && mkdir -p ~/.cache/pip && echo fetched >>~/.cache/pip/log"
         );
         Commit::new(&sandbox, &setup, "old").fill();
         let end = Commit::new(&sandbox, &setup, "new").run("cat copy ~/.cache/pip/log");

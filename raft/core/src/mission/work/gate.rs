@@ -27,11 +27,15 @@ pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
             .any(|it| it.block_versions_optional != Some(versions))
 }
 
-/// How long the checks may take if they run one after the other, in seconds. A check with test paths can run twice.
+/// How long the checks may take if they run one after the other, in seconds. A check with terms can run twice, each
+/// time after two setups: one for the cache, and its own.
 pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
     let checks = governance.constitution.all_checks();
     let own = checks.filter(|it| it.repository == run.terms.branch.repository);
-    let runs = |it: &CheckV1| 1 + u64::from(!it.terms.test_paths.is_empty());
+    let runs = |it: &CheckV1| match it.terms.setup_optional {
+        Some(_) => 6,
+        None => 1 + u64::from(!it.terms.is_empty()),
+    };
     own.map(|it| runs(it) * it.time_limit_seconds).sum()
 }
 
