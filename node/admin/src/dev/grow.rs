@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{Change, Check, Terms, await_change};
-use redlatch_client::{Client, Failure};
+use redlatch_client::{Client, Failure, Reporter};
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access, FileError};
@@ -94,7 +94,11 @@ pub(super) async fn apply(
     operator: &Common,
     change: &Change,
 ) -> Result<(), Failure> {
-    let client = operator.current_client("operator").await?;
+    // Its progress names options of `redlatch propose`.
+    let client = operator
+        .current_client("operator")
+        .await?
+        .with_reporter(Reporter::default());
     let proposed = client.propose(change, Terms::default()).await?;
     decide(folder, &client.for_call().await?, proposed.answer.intent).await
 }
