@@ -416,17 +416,12 @@ async fn send_candidate(
 /// Checks the source repository, the journal and the branch.
 async fn plan<'a>(
     arguments: &'a Land,
-    Resolved {
-        commit,
-        rebased_from,
-        format,
-        pull_request,
-        listed_head,
-    }: Resolved,
+    resolved: Resolved,
     client: &Client,
     signer: &Signer,
     in_force: &InForce,
 ) -> Result<Plan<'a>, Failure> {
+    let Resolved { commit, format, .. } = resolved;
     let git = Git::in_folder(&arguments.source).with_lazy_fetch();
     let resource = GitRef {
         repository: arguments
@@ -453,9 +448,10 @@ async fn plan<'a>(
         if let Some(mission) = arguments.mission {
             mission::check_landing(client, mission, arguments.step, resource.id()).await?;
         }
+        let listed = resolved.listed_head;
         let read_head =
             || push::remote_head(&git, &arguments.repo, resource.reference.as_str(), format);
-        let (old, store_version) = branch::state(client, &resource, listed_head, read_head).await?;
+        let (old, store_version) = branch::state(client, &resource, listed, read_head).await?;
         let land = LandPayload {
             resource,
             old: Bytes(old),
@@ -471,12 +467,12 @@ async fn plan<'a>(
         format,
         remote: &arguments.repo,
         waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
-        pull_request,
+        pull_request: resolved.pull_request,
         creates_protected_ref: land.old.0.is_empty()
             && in_force.constitution.protects(&land.resource),
         land,
         commit,
-        rebased_from,
+        rebased_from: resolved.rebased_from,
         evidence,
         executor: arguments.executor.as_ref(),
         mission: arguments.mission,

@@ -104,9 +104,12 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         backed_up: backup.map(|it| it.checkpoint.origin.history),
     };
     report.hints = situation.hints();
-    report
-        .hints
-        .splice(..0, (answering == 0).then(|| client.start_hint()).flatten());
+    report.hints.splice(
+        ..0,
+        (answering == 0)
+            .then(|| client.config().start_hint())
+            .flatten(),
+    );
     if report.rollbacks.len() >= redlatch_model::view::ROLLBACKS_MAX {
         let hint = "more rollbacks may exist: redlatch red show lists all";
         report.hints.push(hint.to_owned());
@@ -115,7 +118,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         report
             .hints
             .extend(ends::hints(in_force, report.state_time()));
-        report.hints.extend(client.trial_warning(in_force));
+        report.hints.extend(client.config().trial_warning(in_force));
         let has_checks = |name: &&Name| {
             in_force
                 .constitution

@@ -349,7 +349,7 @@ impl Operation {
         };
         match door.check_agent(IDENTITY_TIMEOUT).await {
             Err(failure) if failure.code != ExitCode::Unavailable || !works_without_nodes => {
-                return door.client.with_start_hint(failure).into();
+                return door.client.config().with_start_hint(failure).into();
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_client::answer::{Answer, Failed};
 use redlatch_client::client::DEADLINE;
-use redlatch_client::{Answered, Client, Failure, Unsuccessful, environment, escape};
+use redlatch_client::{Answered, Client, ClientConfig, Failure, Unsuccessful, environment, escape};
 use redlatch_link::config::{self, Sources};
 use redlatch_link::exit::{self, ExitCode};
 
@@ -63,6 +63,13 @@ impl Common {
     /// # Errors
     /// [`Failure`] that names the invalid file or key.
     pub fn client(&self, subject: &str) -> Result<Client, Failure> {
+        Ok(Client::open(self.client_config(subject)?)?
+            .with_deadline(Duration::from_secs(self.deadline))
+            .with_reporter(output::reporter())
+            .with_older_digests(self.command_line.digests()))
+    }
+
+    fn client_config(&self, subject: &str) -> Result<ClientConfig, Failure> {
         let file = match (&self.config, &self.dir) {
             (Some(file), _) => Some(file.clone()),
             (None, Some(dir)) => {
@@ -80,10 +87,7 @@ impl Common {
             // The working directory may belong to another party and have files with the same names.
             sources = sources.relative_to_file();
         }
-        Ok(Client::open(config::load(&sources)?)?
-            .with_deadline(Duration::from_secs(self.deadline))
-            .with_reporter(output::reporter())
-            .with_older_digests(self.command_line.digests()))
+        Ok(config::load(&sources)?)
     }
 
     /// Like [`Common::client`], but follows roster changes first. If no node answers, continues with the known roster.
@@ -164,9 +168,9 @@ impl Common {
         };
 
         match (failure.code == ExitCode::Unavailable && self.dir.is_some())
-            .then(|| self.client("operator"))
+            .then(|| self.client_config("operator"))
         {
-            Some(Ok(client)) => client.with_start_hint(failure),
+            Some(Ok(config)) => config.with_start_hint(failure),
             _ => failure,
         }
     }

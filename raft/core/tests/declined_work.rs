@@ -208,6 +208,11 @@ fn an_earlier_level_remembers_nothing_and_writes_no_leaf_about_contents() {
 #[test]
 fn a_decline_also_binds_the_commit_from_which_its_candidate_was_made() {
     let mut world = world();
+    let of_relay = GateReportV1 {
+        is_relay: true,
+        ..GateReportV1::first(id("repo"))
+    };
+    world.ok(world.gate_report(&of_relay, GATE));
     let rebased = ContentsV1 {
         rebased_from_optional: Some(Bytes(vec![7; 20])),
         ..*contents(101, &[])
@@ -215,6 +220,7 @@ fn a_decline_also_binds_the_commit_from_which_its_candidate_was_made() {
     let proposal = ProposalV1 {
         waived_checks: vec![id("unit")],
         contents_optional: Some(Box::new(rebased)),
+        rollback: RollbackPlan::Revert,
         pull_request_optional: Some(PullRequestV1 {
             number: 1,
             head: Bytes(vec![8; 20]),
@@ -228,7 +234,10 @@ fn a_decline_also_binds_the_commit_from_which_its_candidate_was_made() {
         (3, 8, Some(DeclineRelation::Ancestor)),
         (4, 9, None),
     ] {
-        let later = landing(&world, commit, Some(contents(102, &[ancestor])));
+        let later = ProposalV1 {
+            rollback: RollbackPlan::Revert,
+            ..landing(&world, commit, Some(contents(102, &[ancestor])))
+        };
         assert_eq!(relation(&mut world, &later), expected);
     }
 }

@@ -11,6 +11,7 @@ use redlatch_link::exit::ExitCode;
 use redlatch_link::file::{self, Access};
 use redlatch_terminal::{Common, output};
 use redlatch_types::limits::RUN_PARTIES_MAX;
+use redlatch_types::records::Tier;
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
@@ -240,8 +241,9 @@ impl Member {
             self.provider.role == WORKER,
             organism.join("DEVELOPMENT").display().to_string(),
         );
+        let files = ["--dataset", &notice, "--rollback-plan", &notice];
         if is_worker {
-            arguments.extend(["--dataset", &notice, "--rollback-plan", &notice]);
+            arguments.extend(files);
         }
         run_tool(organism, &arguments).await?;
         if !is_worker {
@@ -254,16 +256,29 @@ impl Member {
             ));
             return Ok(());
         }
-        for _tier in ["A2", "A3"] {
+        let grants = client.for_call().await?.in_force().await?.grants;
+        let reached = grants
+            .iter()
+            .filter(|(it, _)| it.subject_id.as_str() == self.name)
+            .map(|(it, _)| it.max_tier)
+            .max();
+        for _ in [Tier::A2, Tier::A3]
+            .into_iter()
+            .filter(|it| reached < Some(*it))
+        {
             let promote = [
-                "-o",
-                "json",
-                "propose",
-                "grant",
-                "promote",
-                "--replaces",
-                &self.name,
-            ];
+                &[
+                    "-o",
+                    "json",
+                    "propose",
+                    "grant",
+                    "promote",
+                    "--replaces",
+                    &self.name,
+                ],
+                &files[..],
+            ]
+            .concat();
             let answer = serde_json::from_slice(&run_tool(organism, &promote).await?);
             let Proposed { intent, .. } = answer.map_err(|error| {
                 Failure::new(ExitCode::Error, format!("cannot read a proposal: {error}"))

@@ -409,6 +409,7 @@ mod tests {
             Vec::from_iter(runners.map(|it| it.person().as_str())),
             ["runner", "runner-2"]
         );
+        std::fs::write(organism.join(REPO_FILE), identity(".")).expect("written");
         two.check_existing(&organism, false)
             .expect("both are services");
         let failure = three.check_existing(&organism, false).expect_err("too few");

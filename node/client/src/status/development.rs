@@ -5,9 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_link::exit::ExitCode;
-use redlatch_types::records::OrganismKind;
 
-use crate::client::Client;
+use crate::config::ClientConfig;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 use crate::trial::Trial;
@@ -15,11 +14,11 @@ use crate::trial::Trial;
 /// How long a node on this machine may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
-impl Client {
+impl ClientConfig {
     fn development_folder(&self) -> Option<&Path> {
-        let folder = self.config().genesis.parent()?;
-        (self.genesis.kind == OrganismKind::Development && folder.join("DEVELOPMENT").exists())
-            .then_some(folder)
+        self.genesis
+            .parent()
+            .filter(|it| it.join("DEVELOPMENT").exists())
     }
 
     /// How to start a development organism in which no node runs.
@@ -32,7 +31,7 @@ impl Client {
                 .filter(|it: &SocketAddr| it.ip().is_loopback());
             local.is_some_and(|it| TcpStream::connect_timeout(&it, CONNECT_TIMEOUT).is_err())
         };
-        let are_down = self.nodes.members().all(|it| is_down(&it.address));
+        let are_down = self.nodes.values().all(|it| is_down(it));
         are_down.then(|| {
             format!(
                 "this development organism is not running: start it with redlatch dev {}",

@@ -128,9 +128,7 @@ impl Launch {
         let files = program.artifacts.as_ref().map(|it| it.folder.as_path());
         let parent = tree.parent().ok_or(io::ErrorKind::NotFound)?;
         let own = tempfile::tempdir_in(parent)?;
-        let [high, low, ..] = random().0;
-        let user =
-            is_host_root().then_some(FIRST_USER + u32::from(u16::from_be_bytes([high, low]) % 512));
+        let user = is_host_root().then(unused_account);
         if let Some(user) = user {
             for folder in parent.ancestors().take(if is_isolated { 0 } else { 2 }) {
                 fs::set_permissions(folder, Permissions::from_mode(0o711))?;
@@ -359,6 +357,11 @@ impl Launch {
         }
         Ok(())
     }
+}
+
+fn unused_account() -> u32 {
+    let [high, low, ..] = random().0;
+    FIRST_USER + u32::from(u16::from_be_bytes([high, low]) % 512)
 }
 
 fn give_to<'a>(user: u32, paths: impl Iterator<Item = &'a Path>) -> io::Result<()> {
