@@ -347,7 +347,7 @@ pub(super) fn next_commands(organism: &Path) -> String {
         &format!("export REDLATCH_DIR='{folder}'"),
         &format!("${{EDITOR:-vi}} \"$REDLATCH_DIR/{BRIEF_FILE}\"    # fill in goal and work"),
         &format!("redlatch mission new \"$REDLATCH_DIR/{BRIEF_FILE}\""),
-        "redlatch mission confirm m1 && redlatch mission watch m1",
+        "redlatch mission confirm m1 && redlatch mission watch m1    # or the name that it has printed",
     ]
     .map(|line| format!("  {line}\n"))
     .concat()

@@ -175,7 +175,7 @@ pub(super) async fn change_rules(
             .await
             .map_err(|failure| match failure.refusal {
                 Some(_) => failure.hint(format!(
-                    "start redlatch dev {} without options, and see redlatch status",
+                    "a stop refuses every change: start redlatch dev {} without options, and see redlatch red show",
                     folder.display()
                 )),
                 None => failure,

@@ -112,7 +112,11 @@ impl Host<'_> {
             set("CARGO_HOME", &cargo);
             found.extend(["registry", "git"].map(|it| cargo.join(it)));
         }
-        let is_cargo = command.split_whitespace().any(|it| it == "cargo");
+        let [is_cargo, is_go] =
+            ["cargo", "go"].map(|name| command.split_whitespace().any(|it| it == name));
+        if is_go {
+            set("GOCACHE", &"$HOME/go-build");
+        }
         if is_cargo {
             set("CARGO_TARGET_DIR", &"$HOME/target");
             set("CARGO_NET_OFFLINE", &is_offline.to_string());
@@ -143,7 +147,7 @@ impl Host<'_> {
             hidden,
             network,
             setup_network: true,
-            cache: is_cargo || network,
+            cache: is_cargo || is_go || network,
             environment,
         }
     }

@@ -35,6 +35,7 @@ pub async fn try_check(
     check: &CheckV1,
     folder: Option<&Path>,
 ) -> Result<Trial, Failure> {
+    output::note("trying the check on the default branch, and on a copy with broken source files");
     let work =
         tempfile::tempdir().map_err(FileError::io("create", Path::new("a temporary folder")))?;
     let (name, rules) = (
@@ -151,7 +152,7 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     {
         return None;
     }
-    output::note("trying the check on the default branch, and on a copy with broken source files");
+
     let trial = try_check(&client, &check, Some(folder))
         .await
         .unwrap_or_else(|failure| Trial {
