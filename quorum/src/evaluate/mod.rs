@@ -25,6 +25,7 @@ mod document;
 pub mod evidence;
 #[cfg(not(madsim))]
 mod flaws;
+#[cfg(not(madsim))]
 pub mod git;
 #[cfg(not(madsim))]
 pub mod http;
