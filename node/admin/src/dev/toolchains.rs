@@ -79,12 +79,16 @@ impl Host<'_> {
             && self.in_project(folder).is_none()
     }
 
+    fn path_folders(&self) -> Vec<PathBuf> {
+        let listed = (self.variables)("PATH").unwrap_or_default();
+        std::env::split_paths(&listed)
+            .filter(|it| it.is_absolute() && it.is_dir())
+            .collect()
+    }
+
     /// The sandbox for a check with this command and setup.
     pub(super) fn sandbox(&self, command: &str, setup: &str, network: bool) -> Sandbox {
-        let (home, listed) = (self.home(), (self.variables)("PATH").unwrap_or_default());
-        let listed = Vec::from_iter(
-            std::env::split_paths(&listed).filter(|it| it.is_absolute() && it.is_dir()),
-        );
+        let (home, listed) = (self.home(), self.path_folders());
         let path = listed
             .iter()
             .map(|it| self.in_project(it).unwrap_or(it.clone()));

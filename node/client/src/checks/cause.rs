@@ -27,7 +27,7 @@ const CAUSES: [(&[&str], &str); 9] = [
             "name resolution",
             "network is unreachable",
             "eai_again",
-            "enotfound",
+            " enotfound",
             "unknownhost",
             "unknown host",
             "dial tcp",

@@ -47,7 +47,11 @@ impl ClientConfig {
             .then(|| self.start_hint())
             .flatten()
         {
-            Some(hint) => failure.hint(hint),
+            Some(start) => {
+                let own = failure.hint.iter().map(|it| format!("; then: {it}"));
+                let hint = start + &String::from_iter(own);
+                failure.hint(hint)
+            }
             None => failure,
         }
     }

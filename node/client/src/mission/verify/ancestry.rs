@@ -31,10 +31,15 @@ pub(super) async fn check(
 ) -> Result<(), Failure> {
     let rules = client.in_force().await?;
     let protection = rules.constitution.protection_of(place);
-    if let Some(folder) = source::folder(repo)
-        && meets_journal_head(client, &Git::in_folder(&folder), commit, &protection).await?
-    {
-        return Ok(());
+    if let Some(git) = source::folder(repo).as_deref().map(Git::in_folder) {
+        if git.format().is_err() {
+            return Err(
+                usage(&format!("{repo} is no git repository")).hint("name a clone with --repo")
+            );
+        }
+        if meets_journal_head(client, &git, commit, &protection).await? {
+            return Ok(());
+        }
     }
     let address = known_address(client, &rules, place).ok_or_else(|| {
         usage(&format!("cannot tell whether commit {commit} is of the repository {place}")).hint(format!(
