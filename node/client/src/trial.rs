@@ -9,7 +9,7 @@ use redlatch_types::{Bytes, Digest};
 use serde::{Deserialize, Serialize};
 
 use crate::attest::isolated::Workspace;
-use crate::attest::setup::SETUP_FAILED;
+use crate::attest::setup::{SETUP_CACHED, SETUP_FAILED};
 use crate::attest::{Attest, Cache, Sandbox};
 use crate::checks::cause::likely_cause;
 use crate::checks::log_end;
@@ -143,11 +143,18 @@ fn has_passed(receipt: &GateReceiptV1) -> bool {
 
 fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
     let found = &receipt.verdict_and_findings;
-    let findings = Vec::from_iter(found.findings.iter().map(Text::as_str));
+    let findings = Vec::from_iter(
+        found
+            .findings
+            .iter()
+            .map(Text::as_str)
+            .filter(|it| *it != SETUP_CACHED),
+    );
     let cause = likely_cause(log).unwrap_or(match found.verdict {
         GateVerdict::NothingChecked => "the command prints nothing: make it print what it checks",
         _ if findings.contains(&SETUP_FAILED) => "the setup does not fit this project: choose another one with --setup",
-        _ => "a test fails on that commit, or needs something that the sandbox lacks, such as a service or a submodule",
+        _ => "a test fails on that commit, or needs what only your machine has, such as a service, a submodule, or your own \
+              node_modules or .venv",
     });
     format!(
         "fails on {head}, so the environment or that commit is at fault: {}. Likely cause: {cause}.{}",

@@ -17,6 +17,8 @@ use crate::in_force::InForce;
 
 /// How the finding of a failed setup begins.
 pub(crate) const SETUP_FAILED: &str = "the setup has failed";
+/// The finding of a run with a cached setup.
+pub(crate) const SETUP_CACHED: &str = "setup from the cache";
 /// Most characters of a path in a finding.
 const PATH_CHARS_MAX: usize = 200;
 
@@ -66,7 +68,7 @@ impl SetupEnd {
     /// Adds this end to the findings of a run. The first of them says how the run has ended.
     pub(super) fn add_to(&self, findings: &mut Vec<Text>) {
         let text = match self {
-            SetupEnd::Cached => "setup from the cache".to_owned(),
+            SetupEnd::Cached => SETUP_CACHED.to_owned(),
             SetupEnd::Ran => "own setup".to_owned(),
             SetupEnd::Read(path) if path.starts_with(".git/") => {
                 "own setup, as in every run, because it reads the history of git".to_owned()
