@@ -23,7 +23,7 @@ test: ## runs all tests: the ordinary ones, then the simulated world
 	@deploy/test.sh
 
 interop: ## runs the tests with outside programs that the distribution lacks
-	@deploy/prerequisites.sh --tests
+	@deploy/prerequisites.sh --interop
 	@deploy/interop.sh
 
 macos: ## type-checks the tool without RocksDB for macOS

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Checks that everything for a build is installed. `make demo`, `make test` and `.ci/run` begin with this script. With
 # --chaos it also checks for the programs that inject faults. With --tests it checks for these too, and for Chromium,
-# git-lfs, curl, OpenSSH, pytest, npm and pdftotext, and jq and openssl for `make interop`.
+# git-lfs, curl, OpenSSH, pytest, npm and pdftotext, and jq and openssl for `make interop`. With --interop it also checks
+# for Go, Maven and Gradle.
 #
 # It also calls own-builds.sh. If nothing is missing, it prints nothing and exits with 0. If packages are missing, root
 # installs them with apt-get; other users get the command to run, and exit code 2. The script never installs Rust:
@@ -10,11 +11,16 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 
 packages="build-essential git libclang-dev"
-needs_tests=false needs_faults=false
-if [ "${1:-}" = --tests ]; then
+needs_tests=false needs_faults=false for_projects=()
+if [ "${1:-}" = --interop ]; then
+    for_projects=(python3-venv golang-go default-jdk-headless maven gradle junit4 libsurefire-java libmaven-compiler-plugin-java
+        libmaven-resources-plugin-java)
+    packages="$packages ${for_projects[*]}"
+fi
+if [ "${1:-}" = --tests ] || [ "${1:-}" = --interop ]; then
     needs_tests=true
     packages="$packages chromium git-lfs curl jq openssl ca-certificates openssh-client openssh-server python3-pytest"
-    packages="$packages poppler-utils dnsmasq-base golang-go python3-venv"
+    packages="$packages poppler-utils dnsmasq-base"
     # Debian's npm conflicts with a Node.js from elsewhere, which brings its own.
     [ -x /usr/bin/npm ] || [ -x /usr/local/bin/npm ] || packages="$packages npm"
 fi
@@ -56,6 +62,9 @@ missing_packages() {
         command -v "$tool" >/dev/null 2>&1 || echo "$tool"
     done
     has_libclang || echo libclang
+    for tool in "${for_projects[@]}"; do
+        dpkg-query --show --showformat '${Status}' "$tool" 2>/dev/null | grep -q 'ok installed' || echo "$tool"
+    done
     if [ "$needs_tests" = true ]; then
         has_chromium || echo chromium
         /usr/bin/python3 -c 'import pytest' 2>/dev/null || echo pytest

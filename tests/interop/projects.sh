@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # `redlatch dev --repo .` on one small project for each package manager, each with a real dependency where a registry has
-# one. The proposed check must pass its trial. For each language a good commit then lands, and a broken one is refused.
-# Needs `redlatch`, `python3`, `npm`, `cargo` and `go` in PATH, and the registries of the first three.
+# one. The proposed check must pass its trial. With pip, npm, cargo and Go a good commit then lands, and a broken one is refused.
+# Needs `redlatch`, `python3`, `npm`, `cargo`, `go`, `mvn` and `gradle` in PATH, the registries of the first three, and
+# JUnit and the plugins of Maven in Debian's repository.
 set -euo pipefail
 work="$(mktemp -d)"
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
@@ -94,3 +95,39 @@ printf 'module example.com/answer\n\ngo 1.19\n' >go.mod
 printf 'package answer\n\nconst Value = 42\n' >answer.go
 printf 'package answer\n\nimport "testing"\n\nfunc TestValue(t *testing.T) {\n\tif Value != 6*7 {\n\t\tt.Fail()\n\t}\n}\n' >answer_test.go
 try 'go mod download' answer.go
+
+debian=/usr/share/maven-repo
+java_project() {
+    begin "$1"
+    mkdir -p src/{main,test}/java
+    echo 'class Answer { static int value() { return 42; } }' >src/main/java/Answer.java
+    echo 'public class AnswerTest { @org.junit.Test public void value() { org.junit.Assert.assertEquals(6 * 7, Answer.value()); } }' \
+        >src/test/java/AnswerTest.java
+}
+
+plugin() {
+    local versions=("$debian/org/apache/maven/plugins/maven-$1-plugin"/[0-9]*[0-9])
+    echo "<plugin><artifactId>maven-$1-plugin</artifactId><version>${versions[0]##*/}</version></plugin>"
+}
+
+java_project maven
+mkdir .mvn
+printf '%s\n' -s .mvn/settings.xml >.mvn/maven.config
+echo "<settings><mirrors><mirror><id>debian</id><mirrorOf>*</mirrorOf><url>file://$debian</url></mirror></mirrors></settings>" >.mvn/settings.xml
+cat >pom.xml <<END
+<project>
+  <modelVersion>4.0.0</modelVersion><groupId>example</groupId><artifactId>answer</artifactId><version>1</version>
+  <properties><maven.compiler.source>11</maven.compiler.source><maven.compiler.target>11</maven.compiler.target></properties>
+  <dependencies><dependency><groupId>junit</groupId><artifactId>junit</artifactId><version>4.x</version></dependency></dependencies>
+  <build><plugins>$(plugin resources)$(plugin compiler)$(plugin surefire)</plugins></build>
+</project>
+END
+try 'mvn -B'
+
+java_project gradle
+cat >build.gradle <<END
+apply plugin: "java"
+repositories { maven { url "file://$debian" } }
+dependencies { testImplementation "junit:junit:4.x" }
+END
+try fetchAll
