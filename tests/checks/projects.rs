@@ -77,7 +77,9 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     clone
         .run("--deadline 1 land")
         .assert_exit(UNAVAILABLE, &["is not running: start it with redlatch dev"]);
-    let again = dev(&clone, &[], &[]);
+    // Commit 18f018a7 has not written this file.
+    std::fs::remove_file(clone.organism.join("made-for")).expect("removed");
+    let again = dev(&clone, &options, &[]);
     clone.commit("code.sh", "false\n");
     clone.run("land").assert_exit(
         REFUSED,

@@ -223,14 +223,17 @@ pub(super) fn change_sandboxes(
                 .retain(|name, _| !PROJECT_VARIABLES.contains(&name.as_str()));
             sandbox.environment.extend(new.environment);
             sandbox.cache |= new.cache;
-            sandbox.setup_network |= !old.contains_key("setup_network");
         }
-        if sandbox.network || check.is_some_and(|it| !it.setup.is_empty()) {
+        // Earlier versions have not written this key.
+        let has_setup = check.is_some_and(|it| !it.setup.is_empty());
+        let lacks_key = !old.contains_key("setup_network");
+        sandbox.setup_network |= lacks_key;
+        if sandbox.network || has_setup {
             end_offline_use(&mut sandbox);
         }
         let mut new = old.clone();
         new.extend(Table::try_from(sandbox).unwrap_or_default());
-        let is_asked = survey.is_some() || project.network().is_some();
+        let is_asked = survey.is_some() || project.network().is_some() || has_setup && lacks_key;
         if is_asked && new != old
             || old
                 .get("environment")

@@ -354,7 +354,7 @@ fn is_made_for(organism: &Path, repo: &str) -> bool {
         .flatten()
         .flatten();
     copies.any(|it| {
-        Git::of_directory(&it.path())
+        Git::in_folder(&it.path())
             .run(&["cat-file", "-e", &root])
             .is_ok()
     })
