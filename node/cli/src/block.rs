@@ -54,15 +54,8 @@ pub(crate) struct Ratify {
     /// A file or folder that defines the checks; may be repeated. Default: as for `propose check`.
     #[arg(long, value_name = "PATTERN")]
     defined_by: Vec<String>,
-    /// A file or folder of the checks' tests; may be repeated. Default: as for `propose check`.
-    #[arg(long = "test-path", value_name = "PATTERN")]
-    test_paths: Vec<String>,
-    /// Give the checks no test paths.
-    #[arg(long, conflicts_with_all = ["test_paths", "old_tests_may_change"])]
-    no_test_paths: bool,
-    /// Let a landing change or remove old tests without persons, if it still passes them.
-    #[arg(long)]
-    old_tests_may_change: bool,
+    #[command(flatten)]
+    tests: crate::propose::TestOptions,
     /// With `high`, a landing that touches the block is a case of high risk. Nothing else changes. Default: as before.
     #[arg(long)]
     risk: Option<RiskClass>,
@@ -97,9 +90,9 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
                 time_limit: it.time_limit,
                 runners: it.runners.clone(),
                 paths: it.defined_by.clone(),
-                test_paths: it.test_paths.clone(),
-                no_test_paths: it.no_test_paths,
-                old_tests_may_change: it.old_tests_may_change,
+                test_paths: it.tests.test_paths.clone(),
+                no_test_paths: it.tests.no_test_paths,
+                old_tests_may_change: it.tests.old_tests_may_change,
                 ..Check::default()
             });
             let block = Block {

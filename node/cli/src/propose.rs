@@ -505,22 +505,29 @@ struct NamedCheck {
     /// files of the setup's programs.
     #[arg(long = "dependency-path", value_name = "PATTERN", requires = "setup")]
     dependency_paths: Vec<String>,
-    /// A file or folder of the tests; may be repeated. Persons decide a landing that weakens them. Default: the usual
-    /// names of tests.
-    #[arg(long = "test-path", value_name = "PATTERN")]
-    test_paths: Vec<String>,
-    /// Give the check no test paths, so that a landing can remove or change any test without persons.
-    #[arg(long, conflicts_with_all = ["test_paths", "old_tests_may_change"])]
-    no_test_paths: bool,
-    /// Let a landing change or remove old tests without persons, if it still passes them.
-    #[arg(long)]
-    old_tests_may_change: bool,
+    #[command(flatten)]
+    tests: TestOptions,
     /// Give the check the content of Git LFS files in place of their pointers.
     #[arg(long)]
     lfs: bool,
     /// Try the check on this machine first: on the default branch, and on a copy with broken source files. Persons see the result.
     #[arg(long = "try", conflicts_with = "remove")]
     is_tried: bool,
+}
+
+// The options about the tests of a check. A doc comment would become the help of their command.
+#[derive(Args)]
+pub(crate) struct TestOptions {
+    /// A file or folder of the tests; may be repeated. Persons decide a landing that weakens them. Default: the usual
+    /// names of tests.
+    #[arg(long = "test-path", value_name = "PATTERN")]
+    pub(crate) test_paths: Vec<String>,
+    /// Give the check no test paths, so that a landing can remove or change any test without persons.
+    #[arg(long, conflicts_with_all = ["test_paths", "old_tests_may_change"])]
+    pub(crate) no_test_paths: bool,
+    /// Let a landing change or remove old tests without persons, if it still passes them.
+    #[arg(long)]
+    pub(crate) old_tests_may_change: bool,
 }
 
 impl From<Adopt> for propose::Adoption {
@@ -546,9 +553,9 @@ impl From<NamedCheck> for Check {
             paths: it.paths,
             setup: it.setup.unwrap_or_default(),
             dependency_paths: it.dependency_paths,
-            test_paths: it.test_paths,
-            no_test_paths: it.no_test_paths,
-            old_tests_may_change: it.old_tests_may_change,
+            test_paths: it.tests.test_paths,
+            no_test_paths: it.tests.no_test_paths,
+            old_tests_may_change: it.tests.old_tests_may_change,
             lfs: it.lfs,
         }
     }
